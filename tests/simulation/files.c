@@ -14,6 +14,8 @@ constexpr uint64_t SIGNAL_NUMBERS = 64;
 
 typedef enum { SYNC_DATA, SYNC_ALL } SyncKind;
 
+typedef ssize_t Transfer(int descriptor, struct iovec part, int64_t offset);
+
 static int fail_in_file(int descriptor, int error) {
     reach_in_file(error == ENOSPC ? "enospc" : "eio", descriptor);
     return failure(error);
@@ -141,8 +143,7 @@ static ssize_t write_part(int descriptor, struct iovec part, int64_t offset) {
 }
 
 /// Reads or writes the parts one by one, until one is short or fails.
-static ssize_t transfer(typeof(read_part) *transfer_part, int descriptor, const struct iovec *parts,
-                        int count) {
+static ssize_t transfer(Transfer *transfer_part, int descriptor, const struct iovec *parts, int count) {
     step();
     ssize_t total = 0;
     for (int at = 0; at < count; at++) {

@@ -101,7 +101,9 @@ static void start_run(void) {
 
 [[gnu::constructor(ARRIVAL)]] static void arrive(void) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    long index = strtol(getenv(PROCESS_VARIABLE), nullptr, 10);
+    const char *place = getenv(PROCESS_VARIABLE);
+    long index = place ? strtol(place, nullptr, 10) : -1;
+    if (index < 0 || index >= MAX_PROCESSES) fail("%s names no process", PROCESS_VARIABLE);
     if (index == 0) start_run();
     Process *process = &scheduler->processes[index];
     process->life = LIFE_ARRIVED;

@@ -128,7 +128,6 @@ static void handle_breakpoint(int, siginfo_t *, void *context) {
 
 /// The address at which the kernel has loaded this process's program.
 static uint8_t *find_program(void) {
-    // NOLINTNEXTLINE(performance-no-int-to-ptr): the kernel passes it as a number.
     Elf64_Phdr *headers = (Elf64_Phdr *)getauxval(AT_PHDR);
     if (headers->p_type != PT_PHDR) fail("the server does not say where it is loaded");
     return (uint8_t *)headers - headers->p_vaddr;
@@ -138,6 +137,7 @@ static void make_code_writable(void) {
     program = find_program();
     uintptr_t start = stalls->sites[0].offset / CODE_PAGE_BYTES * CODE_PAGE_BYTES;
     uintptr_t end = stalls->sites[stalls->count - 1].offset + 1;
+    // NOLINTNEXTLINE(clang-analyzer-security.MmapWriteExec): the code runs between the breakpoints.
     if (mprotect(program + start, end - start, PROT_READ | PROT_WRITE | PROT_EXEC) != 0) {
         fail("cannot set breakpoints in the server: errno %d", errno);
     }

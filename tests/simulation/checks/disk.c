@@ -38,16 +38,22 @@ typedef enum : unsigned {
     MISSING = 1U << 4U,
 } Outcome;
 
+static int open_file(const char *path, int flags) {
+    int file = open(path, flags, S_IRWXU);
+    REQUIRE(file >= 0);
+    return file;
+}
+
 /// Returns the open file, without a sync.
 static int fill(const char *path, int flags, char letter) {
     char bytes[FILE_BYTES];
     memset(bytes, letter, sizeof bytes);
-    int file = open(path, O_WRONLY | O_CREAT | flags, S_IRWXU);
+    int file = open_file(path, O_WRONLY | O_CREAT | flags);
     REQUIRE(write(file, bytes, sizeof bytes) == FILE_BYTES);
     return file;
 }
 
-static void sync_directory(void) { REQUIRE(fsync(open(ROOT, O_RDONLY)) == 0); }
+static void sync_directory(void) { REQUIRE(fsync(open_file(ROOT, O_RDONLY)) == 0); }
 
 static void overwrite(void) { fill(FILE_PATH, 0, 'n'); }
 
@@ -69,7 +75,7 @@ static void replace_and_sync(void) {
 
 /// The link that the library keeps for the power cut must not show.
 static void remove_file(void) {
-    int file = open(FILE_PATH, O_RDONLY);
+    int file = open_file(FILE_PATH, O_RDONLY);
     struct stat status;
     REQUIRE(unlink(FILE_PATH) == 0 && fstat(file, &status) == 0 && status.st_nlink == 0);
 }
@@ -88,11 +94,11 @@ static void move_through_a_directory(void) {
 /// Each description that is open reports the failure once.
 static void fail_a_sync(void) {
     int file = fill(FILE_PATH, 0, 'n');
-    int earlier = open(FILE_PATH, O_RDONLY);
+    int earlier = open_file(FILE_PATH, O_RDONLY);
     control("disk 1 fail sync 1000");
     REQUIRE(fsync(file) < 0 && errno == EIO);
     control("disk 1 fail sync 0");
-    REQUIRE(fsync(file) == 0 && fsync(open(FILE_PATH, O_RDONLY)) == 0);
+    REQUIRE(fsync(file) == 0 && fsync(open_file(FILE_PATH, O_RDONLY)) == 0);
     REQUIRE(fsync(earlier) < 0 && errno == EIO);
     REQUIRE(fsync(earlier) == 0);
 }
@@ -106,7 +112,7 @@ static void write_again_after_a_failed_sync(void) {
 static void fill_the_disk(void) {
     control("disk 1 leave 4096");
     char bytes[FILE_BYTES] = {};
-    int other = open(OTHER_PATH, O_WRONLY | O_CREAT, S_IRWXU);
+    int other = open_file(OTHER_PATH, O_WRONLY | O_CREAT);
     REQUIRE(write(other, bytes, sizeof bytes) == PAGE_BYTES);
     REQUIRE(write(other, bytes, sizeof bytes) < 0 && errno == ENOSPC);
     overwrite_and_sync();
@@ -118,7 +124,7 @@ static void fill_the_disk(void) {
 static void meet_a_bad_page(void) {
     control("disk 1 bad-page 5000 " FILE_PATH);
     char bytes[FILE_BYTES];
-    int file = open(FILE_PATH, O_RDONLY);
+    int file = open_file(FILE_PATH, O_RDONLY);
     REQUIRE(read(file, bytes, sizeof bytes) == PAGE_BYTES);
     REQUIRE(read(file, bytes, sizeof bytes) < 0 && errno == EIO);
     overwrite_and_sync();

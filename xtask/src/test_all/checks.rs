@@ -27,12 +27,13 @@ const LINTS: [Check<()>; 4] = [
     }),
 ];
 /// The checks of the sources that run beside the tests. One that this machine lacks has no command.
-const BESIDE_TESTS: [Check<Option<Command>>; 8] = [
+const BESIDE_TESTS: [Check<Option<Command>>; 9] = [
     ("actionlint", |checkout| linter(checkout, "actionlint")),
     ("shellcheck", shellcheck),
     ("manual", manual),
     ("cargo-deny", |checkout| deny(checkout, &["licenses", "bans", "sources"])),
     ("advisories", advisories),
+    ("clang-tidy", clang_tidy),
     ("drivers", drivers),
     ("rustdoc", |checkout| {
         Ok(Some(rustdoc(checkout, &["doc", "--workspace", "--no-deps", "--lib", "--keep-going"])))
@@ -138,6 +139,24 @@ fn shellcheck(checkout: &Checkout) -> Result<Option<Command>> {
     Ok(Some(lint))
 }
 
+/// Lints the simulation's library. The package `clang-22` has the compiler's own headers.
+fn clang_tidy(checkout: &Checkout) -> Result<Option<Command>> {
+    if !cfg!(target_arch = "x86_64") {
+        left_out::note("clang-tidy, since the simulation's library is for x86-64")?;
+        return Ok(None);
+    }
+    let packages = ["clang-tools=22", "clang-22"];
+    let Some(mut lint) = linter_from(checkout, "clang-tidy-22", &packages)? else {
+        return Ok(None);
+    };
+    let mut list = Command::new("git");
+    list.current_dir(&checkout.root);
+    list.args(["ls-files", "--cached", "--others", "--exclude-standard", "tests/simulation/*.c"]);
+    // The last argument says that there is no compilation database.
+    lint.arg("--quiet").args(subprocess::output(&mut list)?.lines()).arg("--");
+    Ok(Some(lint))
+}
+
 /// Runs the linters and type checkers of the programs that drive client libraries in other languages.
 fn drivers(checkout: &Checkout) -> Result<Option<Command>> {
     let has_micromamba = subprocess::run_checked(Command::new("micromamba").arg("--version"));
@@ -154,6 +173,11 @@ fn drivers(checkout: &Checkout) -> Result<Option<Command>> {
 
 /// Finds a linter on the search path, or else installs conda-forge's into the target directory.
 fn linter(checkout: &Checkout, name: &str) -> Result<Option<Command>> {
+    linter_from(checkout, name, &[name])
+}
+
+/// The same for a linter whose packages have other names.
+fn linter_from(checkout: &Checkout, name: &str, packages: &[&str]) -> Result<Option<Command>> {
     let prefix = checkout.target.join("linters").join(name);
     let find = || {
         let runs = |program: &_| subprocess::run_checked(Command::new(program).arg("--version"));
@@ -161,7 +185,8 @@ fn linter(checkout: &Checkout, name: &str) -> Result<Option<Command>> {
     };
     let install = || {
         let mut install = Command::new("micromamba");
-        install.args(["create", "--yes", "--channel=conda-forge", name, "--prefix"]).arg(&prefix);
+        install.args(["create", "--yes", "--channel=conda-forge", "--prefix"]).arg(&prefix);
+        install.args(packages);
         subprocess::run_checked(&mut install).ok().and_then(|()| find())
     };
     let Some(program) = find().or_else(install) else {
