@@ -56,7 +56,8 @@ static struct {
 
 // The state of this process.
 static uint8_t *program;
-static uint8_t original_bytes[MAX_SITES];
+/// The byte that each breakpoint has replaced, or zero. No call begins with that byte.
+static uint8_t replaced_bytes[MAX_SITES];
 static Nanos next_arming;
 static uint64_t armings;
 /// The time for which this process may still stall.
@@ -122,7 +123,8 @@ static void handle_breakpoint(int, siginfo_t *, void *context) {
     greg_t *instruction = &((ucontext_t *)context)->uc_mcontext.gregs[REG_RIP];
     *instruction -= sizeof BREAKPOINT;
     int index = find_site(*instruction - (uintptr_t)program);
-    program[stalls->sites[index].offset] = original_bytes[index];
+    program[stalls->sites[index].offset] = replaced_bytes[index];
+    replaced_bytes[index] = 0;
     if (is_simulated()) maybe_stall(&stalls->sites[index]);
 }
 
@@ -141,7 +143,6 @@ static void make_code_writable(void) {
     if (mprotect(program + start, end - start, PROT_READ | PROT_WRITE | PROT_EXEC) != 0) {
         fail("cannot set breakpoints in the server: errno %d", errno);
     }
-    for (int at = 0; at < stalls->count; at++) original_bytes[at] = program[stalls->sites[at].offset];
     struct sigaction action = {.sa_sigaction = handle_breakpoint, .sa_flags = SA_SIGINFO | SA_NODEFER};
     sigaction(SIGTRAP, &action, nullptr);
 }
@@ -163,6 +164,8 @@ void arm_stalls(void) {
     for (int at = 0; at < stalls->count; at++) {
         const Site *site = &stalls->sites[at];
         bool is_due = site->firings < HOT_FIRINGS || (armings + at) % INTERVALS_PER_HOT_ARMING == 0;
-        if (is_due) program[site->offset] = BREAKPOINT;
+        if (!is_due || replaced_bytes[at] != 0) continue;
+        replaced_bytes[at] = program[site->offset];
+        program[site->offset] = BREAKPOINT;
     }
 }

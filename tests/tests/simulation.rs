@@ -4,6 +4,7 @@
 use std::process::Command;
 
 use etcd_tests::process::server_is_ours;
+use etcd_tests::simulation::check_library;
 
 /// Stalls need the disassembled server, which takes longer than these tests.
 const WITHOUT_STALLS: &str = "--without-stalls";
@@ -16,6 +17,16 @@ fn a_cluster_keeps_its_guarantees_through_kills_partitions_and_installs() {
 #[test]
 fn a_single_member_keeps_its_guarantees_through_power_cuts_and_a_full_disk() {
     check_seed("--seed=2 --members=1 --faults=kill,power-cut,full-disk");
+}
+
+#[test]
+fn the_simulated_disk_loses_what_linux_may_lose_and_nothing_else() {
+    check_library("disk").unwrap();
+}
+
+#[test]
+fn the_simulated_network_behaves_as_tcp_does() {
+    check_library("network").unwrap();
 }
 
 #[track_caller]

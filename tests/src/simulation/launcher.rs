@@ -58,8 +58,7 @@ pub(super) struct Outcome {
 impl Launcher {
     pub(super) fn prepare(scenario: &Scenario, trace: Trace) -> Result<Launcher> {
         ensure!(server_is_ours(), "only this project's server can be simulated");
-        let directory = profile_directory().with_file_name("simulation");
-        fs::create_dir_all(&directory)?;
+        let directory = library::directory()?;
         let library = library::provide(&directory)?;
         let server = server_program().canonicalize()?;
         let provide_sites = || stalls::provide_sites(&server, &directory);

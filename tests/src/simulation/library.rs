@@ -7,9 +7,17 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 
 use crate::preloaded;
+use crate::process::profile_directory;
 
-const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/simulation");
-const FLAGS: [&str; 4] = ["-std=c23", "-D_GNU_SOURCE", "-O2", "-g"];
+pub(super) const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/simulation");
+pub(super) const FLAGS: [&str; 4] = ["-std=c23", "-D_GNU_SOURCE", "-O2", "-g"];
+
+/// Returns `target/simulation`, which it creates if need be.
+pub(super) fn directory() -> Result<PathBuf> {
+    let directory = profile_directory().with_file_name("simulation");
+    fs::create_dir_all(&directory)?;
+    Ok(directory)
+}
 
 /// Returns the library in `directory`, and compiles it unless it is there for the present sources.
 pub(super) fn provide(directory: &Path) -> Result<PathBuf> {

@@ -1,4 +1,4 @@
-//! Runs the program that checks the library's disk against what Linux allows.
+//! Runs the programs in `tests/simulation/checks`, which check the library itself against what Linux allows.
 
 use std::process::Command;
 
@@ -7,17 +7,17 @@ use tempfile::TempDir;
 
 use super::library::{self, FLAGS, SOURCES};
 
-/// Cuts the power after each kind of write, sync and rename, and compares what is left with a table.
+/// Runs the check of one part, such as `disk`.
 ///
 /// # Errors
 ///
-/// When the disk has lost too much or too little, or the program cannot be built.
-pub fn check_disk() -> Result<()> {
+/// When the check fails, or cannot be built.
+pub fn check_library(part: &str) -> Result<()> {
     let scratch = TempDir::new()?;
     let program = scratch.path().join("check");
     let mut compiler = Command::new("cc");
-    compiler.args(FLAGS).arg(format!("{SOURCES}/checks/disk.c")).arg("-o").arg(&program);
-    ensure!(compiler.status()?.success(), "the check of the disk does not compile");
+    compiler.args(FLAGS).arg(format!("{SOURCES}/checks/{part}.c")).arg("-o").arg(&program);
+    ensure!(compiler.status()?.success(), "the check of the {part} does not compile");
     let home = TempDir::new_in("/dev/shm")?;
     let output = Command::new(program)
         .env_clear()
