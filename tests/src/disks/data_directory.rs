@@ -1,6 +1,7 @@
 //! What operators and failing disks do to a member's data directory.
 
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -39,9 +40,7 @@ impl DataCopy {
     pub fn install(self, member: &Member) {
         wipe(member);
         run(Command::new("mv").args([&self.path, &member.data_dir]));
-        run(Command::new("find")
-            .arg(&member.data_dir)
-            .args(["!", "-type", "l", "-exec", "sync", "{}", "+"]));
+        sync_tree(&member.data_dir).expect("the copy can be synced");
     }
 }
 
@@ -85,6 +84,17 @@ pub fn corrupt_file(directory: &Path, name_part: &str) {
     let written = bytes.iter().rposition(|byte| *byte != 0).expect("something is written");
     let offset = written / 2;
     file.write_all_at(&[bytes[offset] ^ 1], offset as u64).expect("it can be written");
+}
+
+/// Follows no link.
+fn sync_tree(path: &Path) -> io::Result<()> {
+    if path.is_symlink() {
+        return Ok(());
+    }
+    if path.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| sync_tree(&entry?.path()))?;
+    }
+    File::open(path)?.sync_all()
 }
 
 fn run(command: &mut Command) {
