@@ -101,6 +101,7 @@ static void set_limit(int resource, rlim_t limit) {
     check(close_range(STDERR_FILENO + 1, ~0U, 0), "close the inherited descriptors");
     setenv(PROCESS_VARIABLE, "00", true);
     setenv("TZ", "UTC0", true);
+    setenv("SSL_CERT_FILE", TRUST_STORE, true);
     // jemalloc's threads would wait while they hold its locks.
     setenv("MALLOC_CONF", "background_thread:false", true);
     // aws-lc would mix the results of RDRAND and RDSEED into its random numbers.

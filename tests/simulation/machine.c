@@ -34,6 +34,15 @@ static const struct {
     {"/proc/sys/kernel/hostname", HOST_NAME "\n"},
     {"/proc/sys/vm/overcommit_memory", "0\n"},
     {"/etc/hosts", "127.0.0.1 localhost\n"},
+    // The client of S3 needs an authority, even for plain HTTP. Nobody has this one's key.
+    {TRUST_STORE,
+     "-----BEGIN CERTIFICATE-----\n"
+     "MIHlMIGYoAMCAQICAQEwBQYDK2VwMBExDzANBgNVBAMMBnVudXNlZDAgFw0yNzAx\n"
+     "MDkxMjE5MjVaGA8yMTI2MTIxNjEyMTkyNVowETEPMA0GA1UEAwwGdW51c2VkMCow\n"
+     "BQYDK2VwAyEA5H6WOsvgTNhTYmFEQuXKVzjJihFdtHTfF7OL0eZT4wqjEzARMA8G\n"
+     "A1UdEwEB/wQFMAMBAf8wBQYDK2VwA0EAKW+CVp0z2evLdaNmJSrBASQP1fkmCpDU\n"
+     "XO/vhxM36qNliCRB7C5X5O4LZ/tQb29q09S9a6arRZGccMdkaNA7CQ==\n"
+     "-----END CERTIFICATE-----\n"},
 };
 
 static bool starts_with(const char *text, const char *start) {

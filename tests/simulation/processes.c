@@ -19,7 +19,9 @@
 constexpr size_t MAX_VARIABLES = 256;
 
 /// A child gets these from the driver, whatever its environment is.
-static const char *const INHERITED[] = {"LD_PRELOAD=", "MALLOC_CONF=", "OPENSSL_ia32cap=", "TZ="};
+static const char *const INHERITED[] = {
+    "LD_PRELOAD=", "MALLOC_CONF=", "OPENSSL_ia32cap=", "SSL_CERT_FILE=", "TZ=",
+};
 
 /// A futex, on which the reaper waits while the driver has no child.
 static atomic_uint spawns;

@@ -17,6 +17,9 @@ constexpr int MAX_THREADS = 1024;
 /// Tells a process its place in the table of processes. The driver's is 0.
 #define PROCESS_VARIABLE "SIMULATION_PROCESS"
 
+/// A variable names this file, so that no program searches the real machine for certificates.
+#define TRUST_STORE "/etc/ssl/cert.pem"
+
 typedef enum { PROCESS_FREE, PROCESS_RUNNING, PROCESS_PAUSED, PROCESS_ENDED } ProcessState;
 typedef enum : uint8_t { THREAD_FREE, THREAD_RUNNABLE, THREAD_WAITING } ThreadState;
 
