@@ -12,7 +12,7 @@ use super::launcher::{Launcher, Outcome, Trace};
 use super::options::{Options, Scenario, name};
 
 /// So many seeds must reach every rare state. Otherwise a change of the server or of the draws has closed a way to it.
-const SEEDS_FOR_ALL_STATES: u64 = 500;
+const SEEDS_FOR_ALL_STATES: u64 = 200;
 
 struct Campaign<'c> {
     options: &'c Options,

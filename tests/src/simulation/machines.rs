@@ -55,6 +55,7 @@ impl Machines for SimulatedMachines {
         let state = match link {
             Link::Open => "open",
             Link::Cut => "hold",
+            Link::Refused => "refuse",
         };
         control::send(&format!("link {} {} {state}", host(from), host(to)));
     }

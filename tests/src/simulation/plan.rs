@@ -14,6 +14,8 @@ use super::options::Scenario;
 use crate::torture::{Fault, Plan, Workload};
 
 const MEMBERS: [usize; 8] = [1, 3, 3, 3, 3, 3, 3, 5];
+/// With few entries between snapshots, a short absence is enough for an install. With many, members catch up from the log.
+const SNAPSHOT_COUNTS: [u32; 6] = [10, 20, 20, 40, 80, 200];
 const MAX_KINDS: usize = 5;
 /// No fault and its recovery take less, so a plan with one for each of these is never used up.
 const SHORTEST_FAULT_MS: u64 = 100;
@@ -48,7 +50,7 @@ pub(super) fn draw(scenario: &Scenario, workload: &Workload, random: &mut StdRng
         leader_percent: random.random_range(20..=80),
         fault_ms: 0..=*[500, 3000, 3000, 12_000].choose(random).expect("there are durations"),
         calm_ms: 0..=*[0, 2000, 6000].choose(random).expect("there are durations"),
-        snapshot_count: random.random_range(20..=200),
+        snapshot_count: *SNAPSHOT_COUNTS.choose(random).expect("there are counts"),
         flags: [draw_flags(random), workload.flags()].concat(),
         restores: if has_backup { random.random_range(1..=3) } else { 0 },
         defect: scenario.defect,
@@ -86,7 +88,7 @@ fn draw_kinds(scenario: &Scenario, plan: &Plan, random: &mut StdRng) -> Vec<Faul
 /// Faults that replace or lose a part of a member's state are drawn more often, since silent losses hide there.
 fn weight(fault: &Fault) -> u32 {
     match fault {
-        Fault::SnapshotWhileServing => 12,
+        Fault::SnapshotWhileServing => 20,
         Fault::Kill | Fault::Pause | Fault::Partition => 4,
         Fault::LostQuorum => 6,
         _ if fault.is_of_disk() || fault.is_recovery() => 4,

@@ -51,7 +51,7 @@ pub enum Fault {
     ReplaceMember,
     /// The member is down until the others have purged the entries that it needs.
     Snapshot,
-    /// It is cut off for as long, so that it installs a Raft snapshot while its clients and watchers stay.
+    /// It is cut off for as long, so that it installs a Raft snapshot while its clients and watchers stay. Only in the simulation.
     SnapshotWhileServing,
     /// A voter is killed, and `etcdctl member replace` puts a new one in its place.
     ReplaceDead,
@@ -97,9 +97,10 @@ impl Fault {
         (Fault::FullDisk..=Fault::DamagedFile).contains(&self)
     }
 
-    /// Whether it needs a simulated disk.
+    /// Whether it needs a simulated disk or network.
     pub fn is_only_simulated(self) -> bool {
-        (Fault::RepeatedPowerCut..=Fault::DamagedFile).contains(&self)
+        self == Fault::SnapshotWhileServing
+            || (Fault::RepeatedPowerCut..=Fault::DamagedFile).contains(&self)
     }
 
     /// Whether it can happen and heal in a cluster of this many voters and read replicas.

@@ -13,6 +13,8 @@ pub(crate) enum Link {
     Open,
     /// They are dropped. TCP sends them again once the link is open.
     Cut,
+    /// Connections are reset, and new ones are refused. Only in the simulation.
+    Refused,
 }
 
 /// The hosts of a cluster, real or simulated. Members are named by their index.

@@ -113,7 +113,8 @@ impl Nemesis {
             }
             Fault::SnapshotWhileServing => {
                 let links = [inbound, outbound].concat();
-                self.set_links(&links, Link::Cut);
+                // On a silent link, the leader would keep the entries that it is sending for many seconds.
+                self.set_links(&links, Link::Refused);
                 self.wait_for_revisions(i64::from(self.plan.snapshot_count) * 2)?;
                 self.set_links(&links, Link::Open);
             }

@@ -75,6 +75,7 @@ impl Machines for RealMachines {
         match link {
             Link::Open => network.unblock(from, to),
             Link::Cut => network.block(from, to),
+            Link::Refused => unreachable!("only simulated links refuse connections"),
         }
     }
 

@@ -110,7 +110,10 @@ impl<'r> Run<'r> {
                 .add(start, &self.nemesis.history.lock().operations[first..]);
             self.after_fault()?;
         }
-        gaps.iter().for_each(|(fault, gaps)| (self.print)(format!("{fault:?}: {gaps}")));
+        // Simulated clients pause between their bursts, so their gaps say nothing about the cluster.
+        if !is_simulated() {
+            gaps.iter().for_each(|(fault, gaps)| (self.print)(format!("{fault:?}: {gaps}")));
+        }
         Ok(())
     }
 
