@@ -8,12 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use rand::rngs::StdRng;
-use rand::seq::{IndexedRandom as _, index};
+use rand::seq::index;
 use rand::{Rng as _, RngExt};
 
 use super::history::SharedHistory;
 use super::pace::log_uniform;
-use super::proxy::{Proxy, answer};
+use super::proxy::{Proxy, answer, next_member};
 
 /// The prefix of its keys.
 pub(super) const PREFIX: &str = "churn/";
@@ -33,20 +33,21 @@ pub(super) async fn run(members: Vec<Proxy>, mut random: StdRng, history: Shared
     random.fill_bytes(&mut noise);
     let noise = Bytes::from(noise);
     let mut oldest = 0;
+    let mut proxy = &members[0];
     loop {
-        let mut client = members.choose(&mut random).expect("a member").kv();
         let count = log_uniform(&mut random, 1..=MAX_KEYS_AT_ONCE) as usize;
-        if random.random_ratio(1, 3) {
+        let called = if random.random_ratio(1, 3) {
             oldest += count;
             let request = pb::DeleteRangeRequest {
                 key: PREFIX.into(),
                 range_end: key(oldest),
                 ..Default::default()
             };
-            let _ = answer(client.delete_range(request)).await;
+            answer(proxy.kv().delete_range(request)).await.map(drop)
         } else {
-            let _ = answer(client.txn(draw_puts(oldest, count, &noise, &mut random))).await;
-        }
+            answer(proxy.kv().txn(draw_puts(oldest, count, &noise, &mut random))).await.map(drop)
+        };
+        proxy = next_member(proxy, &members, &called, &mut random);
         history.pace.pause(PAUSE).await;
     }
 }

@@ -20,8 +20,8 @@ pub(super) const TTL: Duration = Duration::from_secs(2);
 /// The time to live on the client's clock, if the leader's clock is faster by a thousandth.
 pub(super) const GUARANTEE: Duration = Duration::from_millis(1998);
 const RENEWALS: usize = 12;
-/// The pause after a renewal. A client holds the lock for half as long.
-const PAUSE: Duration = Duration::from_millis(200);
+/// The shortest pause after a renewal. A client holds the lock for half as long.
+pub(super) const PAUSE: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_millis(700);
 const LOCK: &str = "lock";
 
@@ -33,7 +33,7 @@ struct Lease {
 }
 
 /// Uses one lease after the other until the history is closed. Each step goes to the next member.
-pub(super) async fn run(members: Vec<Proxy>, history: SharedHistory) {
+pub(super) async fn run(members: Vec<Proxy>, pause: Duration, history: SharedHistory) {
     let mut members = members.iter().cycle();
     while history.is_open()
         && let Some(proxy) = members.next()
@@ -45,15 +45,20 @@ pub(super) async fn run(members: Vec<Proxy>, history: SharedHistory) {
             && history.epoch() == epoch
         {
             history.lock().leases.insert(key.clone(), sent + GUARANTEE);
-            hold(&Lease { id, key, epoch }, members.clone().take(RENEWALS), &history).await;
+            hold(&Lease { id, key, epoch }, members.clone().take(RENEWALS), pause, &history).await;
         } else {
-            history.pace.pause(PAUSE).await;
+            history.pace.pause(pause).await;
         }
     }
 }
 
 /// Takes the lock and renews the lease at each of the members, unless the lease ends.
-async fn hold(lease: &Lease, members: impl Iterator<Item = &Proxy>, history: &SharedHistory) {
+async fn hold(
+    lease: &Lease,
+    members: impl Iterator<Item = &Proxy>,
+    pause: Duration,
+    history: &SharedHistory,
+) {
     let mut may_lock = true;
     for proxy in members {
         if !history.is_open() {
@@ -69,7 +74,7 @@ async fn hold(lease: &Lease, members: impl Iterator<Item = &Proxy>, history: &Sh
         if renew(proxy, lease, history).await.is_break() {
             return;
         }
-        history.pace.pause(PAUSE).await;
+        history.pace.pause(pause).await;
     }
 }
 

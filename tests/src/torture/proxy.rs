@@ -12,6 +12,9 @@ use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
+use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
@@ -26,6 +29,7 @@ use crate::{Login, Member};
 const RARITY: u32 = 10;
 /// Clients of all members outwait elections, so that they get the responses of deposed leaders.
 pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(4);
+const MEAN_STAY_CALLS: u32 = 50;
 /// What a member may send on a stream before its client reads.
 const NARROW_WINDOW_BYTES: u32 = 16 << 10;
 
@@ -153,6 +157,18 @@ impl Proxy {
         };
         Ok(tokio_stream::StreamExt::map_while(responses, Result::ok).flat_map(deliver).boxed())
     }
+}
+
+/// Keeps a client with its member for a while, unless a call has failed. If it drew one for each request, it would spend
+/// most of a fault waiting for the faulty member.
+pub(super) fn next_member<'m>(
+    current: &'m Proxy,
+    members: &'m [Proxy],
+    last_call: &Result<(), Status>,
+    random: &mut StdRng,
+) -> &'m Proxy {
+    let stays = last_call.is_ok() && !random.random_ratio(1, MEAN_STAY_CALLS);
+    if stays { current } else { members.choose(random).expect("a member") }
 }
 
 /// The response to a unary call, unless it takes longer than [`LONG_TIMEOUT`].

@@ -108,7 +108,7 @@ impl ReplayClient {
         };
         let (interval, stay) = match self.reading {
             Reading::Prompt => (PROGRESS_INTERVAL, CATCH_UP_LIMIT),
-            Reading::Slow => (watch_client::PROGRESS_INTERVAL, SLOW_STAY),
+            Reading::Slow => (watch_client::LONG_PROGRESS_INTERVAL, SLOW_STAY),
         };
         let requests = watch_client::requests(create, Some(interval), self.history.pace.clone());
         let end = (Instant::now() + stay).into();

@@ -10,14 +10,13 @@ use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
 use rand::RngExt;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
 use tokio::time::timeout;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::event_log::{EventLog, FIRST_REVISION};
 use super::history::{History, KEYS, SharedHistory};
 use super::lease_client::TTL;
-use super::proxy::{Proxy, answer};
+use super::proxy::{Proxy, answer, next_member};
 use super::rare::Rare;
 use super::view::View;
 use super::violation::{Property, Violation};
@@ -44,7 +43,6 @@ const PAUSE: Duration = Duration::from_millis(80);
 pub(super) struct TenantClient {
     tenant: &'static Tenant,
     other: &'static Tenant,
-    members: Vec<Proxy>,
     random: StdRng,
     history: SharedHistory,
     /// The epoch and the revision of its last acknowledged compaction.
@@ -52,30 +50,26 @@ pub(super) struct TenantClient {
 }
 
 impl TenantClient {
-    /// `members` must log in as the tenant with this index.
-    pub(super) fn new(
-        index: usize,
-        members: Vec<Proxy>,
-        random: StdRng,
-        history: SharedHistory,
-    ) -> TenantClient {
+    /// The client of the tenant with this index in [`TENANTS`].
+    pub(super) fn new(index: usize, random: StdRng, history: SharedHistory) -> TenantClient {
         let other = &TENANTS[1 - index];
-        TenantClient { tenant: &TENANTS[index], other, members, random, history, floor: None }
+        TenantClient { tenant: &TENANTS[index], other, random, history, floor: None }
     }
 
-    /// Runs until it is cancelled.
-    pub(super) async fn run(mut self) {
+    /// Runs until it is cancelled. `members` must log in as the tenant.
+    pub(super) async fn run(mut self, members: Vec<Proxy>) {
+        let mut proxy = &members[0];
         for number in 0..IDS {
-            let proxy = self.members.choose(&mut self.random).expect("a member").clone();
             // A request that fails shows nothing here. `check` finds it if it takes effect in a wrong place.
-            let _ = match self.random.random_range(0..20) {
-                0..8 => self.put(&proxy, number, 0).await,
-                8..10 => self.put_with_new_lease(&proxy, number).await,
-                10..12 => self.delete_all(&proxy).await,
-                12 => self.compact(&proxy).await,
-                13..15 => self.read_below_floor(&proxy).await,
-                _ => self.try_foreign_lease(&proxy, number).await,
+            let called = match self.random.random_range(0..20) {
+                0..8 => self.put(proxy, number, 0).await,
+                8..10 => self.put_with_new_lease(proxy, number).await,
+                10..12 => self.delete_all(proxy).await,
+                12 => self.compact(proxy).await,
+                13..15 => self.read_below_floor(proxy).await,
+                _ => self.try_foreign_lease(proxy, number).await,
             };
+            proxy = next_member(proxy, &members, &called, &mut self.random);
             self.history.pace.pause(PAUSE).await;
         }
     }
@@ -146,9 +140,15 @@ impl TenantClient {
         let (key, range_end) = View::new(self.tenant.keyspace, "").range();
         let request =
             pb::RangeRequest { key, range_end, revision: floor - 1, ..Default::default() };
-        answer(proxy.kv().range(request)).await?;
-        self.require(self.history.epoch() != epoch, || format!("reads below its floor {floor}"));
-        Ok(())
+        match answer(proxy.kv().range(request)).await {
+            Ok(_) => {
+                let has_recovered = self.history.epoch() != epoch;
+                self.require(has_recovered, || format!("reads below its floor {floor}"));
+                Ok(())
+            }
+            Err(status) if status.code() == Code::OutOfRange => Ok(()),
+            Err(status) => Err(status),
+        }
     }
 
     /// The other tenant's newest lease must seem not to exist.

@@ -19,14 +19,16 @@ use super::violation::{Property, Violation};
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// That of kube-apiserver, so that members also push progress.
-pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const SHORT_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const LONG_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a watcher with several members stays with one.
 const STAY: Duration = Duration::from_millis(700);
 
 /// Whether a watcher asks for progress notifications.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Progress {
-    Requested,
+    /// It asks at this interval.
+    Requested(Duration),
     NotRequested,
     /// It asks, and watches only deletions. A member pushes progress only past revisions without an event.
     RequestedWithoutPuts,
@@ -88,7 +90,11 @@ async fn watch(
         progress_notify: progress != Progress::NotRequested,
         ..Default::default()
     };
-    let interval = (progress != Progress::NotRequested).then_some(PROGRESS_INTERVAL);
+    let interval = match progress {
+        Progress::Requested(interval) => Some(interval),
+        Progress::NotRequested => None,
+        Progress::RequestedWithoutPuts => Some(SHORT_PROGRESS_INTERVAL),
+    };
     let unanswered = Arc::new(AtomicUsize::new(0));
     let asked = Arc::clone(&unanswered);
     let requests = requests(create, interval, history.pace.clone()).inspect(move |request| {

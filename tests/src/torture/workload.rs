@@ -18,7 +18,7 @@ use super::replay_client::{Reading, ReplayClient};
 use super::tenant_client::{self, TENANTS, TenantClient};
 use super::view::{ROOT_KEYSPACE, View};
 use super::violation::Violation;
-use super::watch_client::{self, Progress};
+use super::watch_client::{self, LONG_PROGRESS_INTERVAL, Progress, SHORT_PROGRESS_INTERVAL};
 use super::{access, churn_client, lease_client, lease_id_client, linearizability, user_client};
 use crate::{Cluster, Login, Member, keyspaces};
 
@@ -44,6 +44,10 @@ const TENANT_KEYS: [&str; 3] = ["key/0", KEYS.0, ""];
 pub(crate) struct Workload {
     /// The mean pause between the requests of each client that puts and reads, during a burst.
     pause: Duration,
+    /// The pause after each renewal of a lease. A lock goes with it, which takes several writes.
+    lease_pause: Duration,
+    /// How often watchers ask for progress. Each request costs a read index.
+    progress_interval: Duration,
     has_bursts: bool,
     kinds: Vec<ClientKind>,
     /// How fast the members remove compacted records, unless they keep their defaults.
@@ -78,7 +82,14 @@ struct Starter<'s> {
 impl Workload {
     /// The clients that every run has, always at full speed.
     pub(crate) fn usual(pause: Duration) -> Workload {
-        Workload { pause, has_bursts: false, kinds: Vec::new(), removal: None }
+        Workload {
+            pause,
+            lease_pause: lease_client::PAUSE,
+            progress_interval: SHORT_PROGRESS_INTERVAL,
+            has_bursts: false,
+            kinds: Vec::new(),
+            removal: None,
+        }
     }
 
     /// The clients of a simulated run. They hurry only in the bursts of the nemesis.
@@ -86,7 +97,13 @@ impl Workload {
         let pause = Duration::from_millis(log_uniform(random, 20..=80));
         let drawn = PERCENT_OF_RUNS.iter().filter(|(_, it)| random.random_ratio(*it, 100));
         let kinds = Vec::from_iter(drawn.map(|(kind, _)| *kind));
-        Workload { has_bursts: true, ..Workload::usual(pause) }.with_kinds(&kinds, random)
+        let lease_pause = Duration::from_millis(log_uniform(random, 200..=1800));
+        let has_pushes = random.random_ratio(1, 4);
+        let progress_interval =
+            if has_pushes { SHORT_PROGRESS_INTERVAL } else { LONG_PROGRESS_INTERVAL };
+        let usual = Workload::usual(pause);
+        Workload { lease_pause, progress_interval, has_bursts: true, ..usual }
+            .with_kinds(&kinds, random)
     }
 
     /// Adds further clients to the usual ones.
@@ -139,7 +156,7 @@ impl Workload {
         let mut starter = Starter { workload: self, members, history, random, clients };
         starter.start_usual();
         // It cannot tell a repeated event from early progress, so it would misname a planted defect.
-        if defect.is_none() {
+        if defect.is_none() && self.progress_interval == SHORT_PROGRESS_INTERVAL {
             starter.start_watcher(starter.members.clone(), Progress::RequestedWithoutPuts);
         }
         self.kinds.iter().for_each(|kind| starter.start(*kind, &nemesis.cluster.members));
@@ -172,7 +189,8 @@ impl Removal {
 
 impl Starter<'_> {
     fn start_usual(&mut self) {
-        let kinds = [Progress::Requested, Progress::Requested, Progress::NotRequested];
+        let requested = Progress::Requested(self.workload.progress_interval);
+        let kinds = [requested, requested, Progress::NotRequested];
         let mut all = self.members.clone();
         for progress in kinds.into_iter().cycle().take(all.len().max(kinds.len())) {
             let one = vec![all[0].clone()];
@@ -182,11 +200,13 @@ impl Starter<'_> {
                 let client = KvClient { id, members, timeout, pause, random: self.fork() };
                 self.clients.senders.spawn(client.run(self.history.clone()));
             }
-            self.clients.senders.spawn(lease_client::run(all.clone(), self.history.clone()));
+            let leases =
+                lease_client::run(all.clone(), self.workload.lease_pause, self.history.clone());
+            self.clients.senders.spawn(leases);
             self.start_watcher(one, progress);
             all.rotate_left(1);
         }
-        self.start_watcher(all.clone(), Progress::Requested);
+        self.start_watcher(all.clone(), requested);
         let is_erratic = self.workload.has(ClientKind::Compactions);
         let compactor = if is_erratic { Compactor::ERRATIC } else { Compactor::STEADY };
         let compactions = compactor.run(all, self.fork(), self.history.clone());
@@ -230,8 +250,8 @@ impl Starter<'_> {
         for (index, tenant) in TENANTS.iter().enumerate() {
             let own = self.members.iter().map(|proxy| proxy.as_user(tenant.name, tenant.name));
             let own = Vec::from_iter(own);
-            let client = TenantClient::new(index, own.clone(), self.fork(), self.history.clone());
-            self.spawn(client.run());
+            let client = TenantClient::new(index, self.fork(), self.history.clone());
+            self.spawn(client.run(own.clone()));
             let views = TENANT_KEYS.map(|keys| View::new(tenant.keyspace, keys));
             self.start_reader(own, &views, Reading::Prompt);
         }
