@@ -9,7 +9,6 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::{CompactionRequest, RangeRequest};
-use etcd_test_certificates::Authority;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt, SeedableRng};
@@ -76,17 +75,13 @@ impl BackupCheck {
         // The faults spare this file, since it is on no member's disk.
         let key_file = nemesis.cluster.home.path().join("backup.key");
         std::fs::write(&key_file, "none").expect("a writable directory");
-        // The S3 client needs a CA even without TLS, and a simulated host has none.
-        let authority = Authority::new(nemesis.cluster.home.path(), "bucket-ca").file();
-        let with_ca =
-            |archive: Archive| archive.with("SSL_CERT_FILE", &authority.to_string_lossy());
         for member in &mut nemesis.cluster.members {
             member.set_flag("--backup-key-file", &key_file.to_string_lossy());
-            with_ca(Archive::in_bucket(proxy.address)).configure(member, interval);
+            Archive::in_bucket(proxy.address).configure(member, interval);
             member.set_flag("--bcrypt-cost", "4");
         }
         BackupCheck {
-            archive: with_ca(bucket.uncounted_archive()),
+            archive: bucket.uncounted_archive(),
             proxy,
             random,
             first_revision: 0,
