@@ -42,6 +42,7 @@ mod disk_faults;
 mod doctor;
 mod operator;
 mod final_state;
+mod sampler;
 mod backup;
 mod recovered;
 mod etcdutl;

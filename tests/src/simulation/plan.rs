@@ -72,7 +72,7 @@ fn draw_flags(random: &mut StdRng) -> Vec<String> {
 }
 
 fn draw_kinds(scenario: &Scenario, plan: &Plan, random: &mut StdRng) -> Vec<Fault> {
-    let is_possible = |fault: &Fault| fault.is_possible(plan.members, plan.replicas);
+    let is_possible = |fault: &Fault| fault.is_possible(plan.members, plan.replicas, plan.restores);
     if !scenario.faults.is_empty() {
         return scenario.faults.iter().copied().filter(is_possible).collect();
     }
@@ -92,7 +92,7 @@ fn weight(fault: &Fault) -> u32 {
         Fault::Kill | Fault::Pause | Fault::Partition => 4,
         Fault::LostQuorum => 6,
         _ if fault.is_of_disk() || fault.is_recovery() => 4,
-        _ if fault.is_operator_act() => 0,
+        _ if fault.is_operator_act() => 1,
         _ => 2,
     }
 }

@@ -7,25 +7,18 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
-use etcd_proto::authpb::Permission;
-use etcd_proto::etcdserverpb::{CompactionRequest, RangeRequest};
+use etcd_proto::etcdserverpb::CompactionRequest;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt, SeedableRng};
 
-use super::event_log::State as Keys;
 use super::fault::Fault;
 use super::nemesis::Nemesis;
+use super::sampler::{self, Sampler, own_part, read_keys, read_state};
 use super::violation::{Property, Violation};
+use crate::Member;
 use crate::backup::{Archive, BucketFault, BucketProxy, Span, State, VersionedBucket};
-use crate::{Client, Failure, Member};
 
-/// The backup's leases have ids from here on. Those of the clients expire, also in a restored member.
-const FIRST_LEASE: i64 = 1 << 40;
-/// It outlasts a run, and tells the backup's leases from others once a recovery has given them new ids.
-const LEASE_TTL_SECONDS: i64 = 3600;
-/// The names of the backup's users and roles begin with this.
-const NAME_PREFIX: &str = "backup-";
 const UPLOAD_INTERVALS: [&str; 2] = ["200ms", "1s"];
 const OUTAGES: [BucketFault; 6] = [
     BucketFault::Hanging,
@@ -37,8 +30,6 @@ const OUTAGES: [BucketFault; 6] = [
 ];
 /// Each look at the archive starts etcdutl.
 const DESCRIBE_PAUSE: Duration = Duration::from_secs(1);
-/// Lets a wait repeat a call that hangs.
-const CALL_DEADLINE: Duration = Duration::from_secs(10);
 /// Far more than the clocks of the hosts drift apart in a run.
 const CLOCK_MARGIN: TimeDelta = TimeDelta::seconds(1);
 
@@ -51,10 +42,7 @@ pub(super) struct BackupCheck {
     first_revision: i64,
     /// A time at which the archive had that revision.
     first_time: DateTime<Utc>,
-    /// How often leases and users were changed.
-    changes: i64,
-    /// The state after the last change, with a revision that no earlier entry exceeds.
-    changed: Option<State>,
+    sampler: Sampler,
     samples: Vec<Sample>,
 }
 
@@ -86,8 +74,7 @@ impl BackupCheck {
             random,
             first_revision: 0,
             first_time: Utc::now(),
-            changes: 0,
-            changed: None,
+            sampler: Sampler::default(),
             samples: Vec::new(),
         }
     }
@@ -104,12 +91,7 @@ impl BackupCheck {
     /// bucket does meanwhile. The clients must have written since the last call.
     pub(super) fn before_fault(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
         self.take_sample(nemesis)?;
-        let client = client(&nemesis.cluster.members[0]);
-        self.changes += 1;
-        // A change that fails may take effect later. The sample is then left out.
-        let _ = change_leases_and_users(&client, self.changes);
-        let changed = read_state(nemesis)?;
-        self.changed = Some(State { revision: read_state(nemesis)?.revision, ..changed });
+        self.sampler.change(nemesis)?;
         self.proxy.set(match self.random.random_range(0..3) {
             0 => BucketFault::None,
             1 => BucketFault::Flaky,
@@ -147,19 +129,11 @@ impl BackupCheck {
         Ok((format!("--timeline={timeline} --to-revision={revision}"), revision))
     }
 
-    /// Heals the bucket, and revokes the backup's leases.
+    /// Heals the bucket, and revokes the sampler's leases.
     pub(super) fn after_faults(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
         self.take_sample(nemesis)?;
         self.proxy.set(BucketFault::None);
-        let client = client(&nemesis.cluster.members[0]);
-        nemesis.wait(Property::Recovery, "the end of the backup's leases", || {
-            for id in client.leases().ok()? {
-                if client.time_to_live(id).ok()?.granted_ttl == LEASE_TTL_SECONDS {
-                    client.revoke(id).ok()?;
-                }
-            }
-            Some(())
-        })
+        sampler::revoke_leases(nemesis)
     }
 
     /// Restores the last revision, and random earlier ones. The event log must be complete. Returns a summary.
@@ -205,15 +179,10 @@ impl BackupCheck {
         ))
     }
 
-    /// Leases and users change without a revision. So a sample needs them to be the same before and after its revision.
     fn take_sample(&mut self, nemesis: &Nemesis) -> Result<(), Violation> {
-        let Some(before) = self.changed.take() else { return Ok(()) };
-        let state = read_state(nemesis)?;
-        let State { revision, compact_revision, hash, .. } = state;
-        let is_later = revision > before.revision.max(compact_revision);
-        if is_later && (State { revision, compact_revision, hash, ..before }) == state {
-            self.samples.push(Sample { state, has_bucket: !OUTAGES.contains(&self.proxy.fault()) });
-        }
+        let has_bucket = !OUTAGES.contains(&self.proxy.fault());
+        self.samples
+            .extend(self.sampler.sample(nemesis)?.map(|state| Sample { state, has_bucket }));
         Ok(())
     }
 
@@ -261,41 +230,4 @@ impl BackupCheck {
             format!("{arguments:?} restores {state:?}, and the cluster had {sample:?}")
         })
     }
-}
-
-/// A client for calls within a wait.
-pub(super) fn client(member: &Member) -> Client {
-    member.client().with_deadline(CALL_DEADLINE)
-}
-
-/// Reads all keys at a revision.
-pub(super) fn read_keys(client: &Client, revision: i64) -> Result<Keys, Failure> {
-    let all =
-        RangeRequest { key: "\0".into(), range_end: "\0".into(), revision, ..Default::default() };
-    Ok(client.range(all)?.kvs.into_iter().map(|kv| (kv.key.clone(), kv)).collect())
-}
-
-fn read_state(nemesis: &Nemesis) -> Result<State, Violation> {
-    let client = client(&nemesis.cluster.members[0]);
-    nemesis.wait(Property::Recovery, "a hash", || State::read(&client, 0).ok().map(own_part))
-}
-
-/// Grants a lease, and revokes an earlier one. Every fourth change adds a user with a role.
-fn change_leases_and_users(client: &Client, number: i64) -> Result<(), Failure> {
-    client.grant(FIRST_LEASE + number, LEASE_TTL_SECONDS)?;
-    if number % 4 == 1 {
-        let name = format!("{NAME_PREFIX}{number}");
-        client.add_user(&name, "password")?;
-        client.add_role(&name, Permission { key: name.clone().into(), ..Default::default() })?;
-        client.grant_role(&name, &name)?;
-    }
-    client.revoke(FIRST_LEASE + number - 2)
-}
-
-/// Leaves out the leases and users of the clients, which change all the time.
-fn own_part(mut state: State) -> State {
-    state.leases.retain(|id| (FIRST_LEASE..2 * FIRST_LEASE).contains(id));
-    state.users.retain(|(name, _)| name.starts_with(NAME_PREFIX));
-    state.roles.retain(|(name, _)| name.starts_with(NAME_PREFIX));
-    state
 }

@@ -103,9 +103,13 @@ impl Fault {
             || (Fault::RepeatedPowerCut..=Fault::DamagedFile).contains(&self)
     }
 
-    /// Whether it can happen and heal in a cluster of this many voters and read replicas.
-    pub(crate) fn is_possible(self, members: usize, replicas: usize) -> bool {
-        self.min_members() <= members && (replicas == 0 || !self.is_operator_act())
+    /// Whether it can happen and heal in a cluster of this many voters and read replicas, in a run with this many restores.
+    pub(crate) fn is_possible(self, members: usize, replicas: usize, restores: usize) -> bool {
+        // A restore without a bump leaves two meanings of a revision in the backup.
+        let spoils_backup = self == Fault::RestoreOthers && restores > 0;
+        self.min_members() <= members
+            && (replicas == 0 || !self.is_operator_act())
+            && !spoils_backup
     }
 
     /// The size of the smallest cluster in which it can happen and heal.

@@ -4,7 +4,6 @@
 //! that a client has seen, so the checkers need no exceptions.
 
 use std::path::PathBuf;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::doctor;
@@ -12,7 +11,7 @@ use super::fault::Fault;
 use super::nemesis::{Nemesis, TIMEOUT};
 use super::violation::{Property, Violation};
 use crate::disks::data_directory::{self, DataCopy};
-use crate::{Member, NetworkNamespace, Signal, growth};
+use crate::{Member, Signal, growth};
 
 /// The run's clients know only port 2379.
 const HIDDEN_PORT: &str = ":12379";
@@ -74,7 +73,7 @@ impl Operator<'_> {
 
     fn old_directory(&mut self) -> Result<(), Violation> {
         let copy = DataCopy::of(self.member());
-        sleep(self.duration);
+        self.nemesis.hold(self.duration);
         self.nemesis.wait_for_writes(&[self.target])?;
         self.kill(&[self.target]);
         self.roll_back(copy)
@@ -99,10 +98,8 @@ impl Operator<'_> {
     /// The copy shares the host of its original, and listens on loopback.
     fn running_copy(&mut self) -> Result<(), Violation> {
         let cluster = &self.nemesis.cluster;
-        let host = cluster.network.as_ref().expect("the run has namespaces").name(self.target);
         let original = &cluster.members[self.target];
-        let mut copy =
-            Member::new("copy", cluster.home.path(), NetworkNamespace::Named(host.into()));
+        let mut copy = original.beside("copy", cluster.home.path());
         copy.arguments.clone_from(&original.arguments);
         copy.set_data_dir(copy.data_dir.clone());
         copy.set_flag("--listen-client-urls", &format!("http://127.0.0.1{HIDDEN_PORT}"));
@@ -114,7 +111,7 @@ impl Operator<'_> {
         let is_decided = || (has_logged("counts as a copy") || has_served()).then_some(());
         self.nemesis.wait(Property::Recovery, "the refusal of the copy", is_decided)?;
         self.kill(&[self.target]);
-        sleep(self.duration);
+        self.nemesis.hold(self.duration);
         self.nemesis.wait_for_writes(&self.others())?;
         self.nemesis.recover()?;
         doctor::consult(&self.nemesis.cluster)?;

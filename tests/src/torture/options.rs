@@ -95,7 +95,8 @@ impl Options {
             faults.extend(all.filter(|fault| is_this_release || !fault.is_operator_act()));
         }
         let (possible, skipped): (Vec<_>, Vec<_>) = faults.into_iter().partition(|fault| {
-            !fault.is_only_simulated() && fault.is_possible(self.members, self.replicas)
+            !fault.is_only_simulated()
+                && fault.is_possible(self.members, self.replicas, self.restores)
         });
         if !skipped.is_empty() {
             print(format!(

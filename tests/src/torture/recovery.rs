@@ -4,24 +4,26 @@
 
 use std::fs;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
-use super::backup::{self, BackupCheck};
+use super::backup::BackupCheck;
 use super::etcdutl::{Advice, Etcdutl, Remedy};
 use super::fault::Fault;
 use super::nemesis::Nemesis;
 use super::rare::Rare;
 use super::recovered::Recovered;
+use super::sampler;
 use super::violation::{Property, Violation};
 use crate::disks::data_directory;
 use crate::{Etcdctl, Member, Signal, growth};
 
 /// The manual's pause between two attempts to add a member.
 const ADDITION_PAUSE: Duration = Duration::from_secs(1);
+const BURST_AFTER_START: Duration = Duration::from_millis(500);
 
 /// One disaster, and its recovery.
 pub(super) struct Recovery<'n> {
@@ -141,7 +143,7 @@ impl Recovery<'_> {
 
     fn save_snapshot(&self) -> Result<Snapshot, Violation> {
         let revision = self.revision_of(self.target)?;
-        let client = backup::client(&self.nemesis.cluster.members[self.target]);
+        let client = sampler::client(&self.nemesis.cluster.members[self.target]);
         let file = self.nemesis.cluster.home.path().join("backup.db");
         self.nemesis.wait(Property::Recovery, "a snapshot", || client.save_snapshot(&file).ok())?;
         Ok(Snapshot { path: file.display().to_string(), revision })
@@ -153,7 +155,7 @@ impl Recovery<'_> {
     }
 
     fn revision_of(&self, member: usize) -> Result<i64, Violation> {
-        let client = backup::client(&self.nemesis.cluster.members[member]);
+        let client = sampler::client(&self.nemesis.cluster.members[member]);
         self.nemesis.wait(Property::Recovery, "a status", || {
             client.status().ok()?.header.map(|header| header.revision)
         })
@@ -215,7 +217,7 @@ impl Recovery<'_> {
                 let other = self.etcdutl(member).restore(&first.arguments_for_others)?;
                 let evidence = || format!("one host has restored {first:?}, and another {other:?}");
                 Property::Agreement.require(other.recovered == first.recovered, evidence)?;
-                self.nemesis.cluster.members[member].start();
+                self.start(member);
             }
         }
         let is_of_archive = arguments.contains("--timeline");
@@ -238,8 +240,15 @@ impl Recovery<'_> {
             history.events.begin_epoch(recovered.revision);
             history.compacted = recovered.revision;
         }
-        self.nemesis.cluster.members[choice.host].start();
+        self.start(choice.host);
         Ok(())
+    }
+
+    /// The clients hurry, so that they meet the member as soon as it serves.
+    fn start(&mut self, member: usize) {
+        let now = Instant::now();
+        self.nemesis.history.pace.burst(now..now + BURST_AFTER_START);
+        self.nemesis.cluster.members[member].start();
     }
 
     fn highest_seen(&self) -> i64 {
@@ -250,9 +259,9 @@ impl Recovery<'_> {
 
     /// Reads the state at the bump. The new epoch of the event log begins with it.
     fn check_keys(&self, choice: &Choice, recovered: Recovered) -> Result<(), Violation> {
-        let client = backup::client(&self.nemesis.cluster.members[choice.host]);
+        let client = sampler::client(&self.nemesis.cluster.members[choice.host]);
         let condition = format!("the keys of {recovered:?}");
-        let read = || backup::read_keys(&client, recovered.revision).ok();
+        let read = || sampler::read_keys(&client, recovered.revision).ok();
         let found = self.nemesis.wait(Property::Recovery, &condition, read)?;
         let events = &mut self.nemesis.history.lock().events;
         recovered.check_keys(choice.committed, &found, events)?;
@@ -264,7 +273,7 @@ impl Recovery<'_> {
     fn add(&mut self, new: usize, via: usize) -> Result<(), Violation> {
         let members = &self.nemesis.cluster.members;
         let url = members[new].advertised_peer_url().to_owned();
-        let client = backup::client(&members[via]);
+        let client = sampler::client(&members[via]);
         let listed =
             || client.members().ok()?.members.into_iter().find(|it| it.peer_urls == [&*url]);
         let etcdctl = Etcdctl::ours().with_default_timeouts().with_login(&members[via].login);
@@ -278,7 +287,7 @@ impl Recovery<'_> {
             listed()
         })?;
         self.etcdutl(new).empty(members[via].advertised_peer_url())?;
-        self.nemesis.cluster.members[new].start();
+        self.start(new);
         let votes = || listed().filter(|member| !member.is_learner);
         self.nemesis.wait(Property::Recovery, "the promotion of a learner", votes).map(drop)
     }
