@@ -105,8 +105,9 @@ impl Fault {
 
     /// Whether it can happen and heal in a cluster of this many voters and read replicas, in a run with this many restores.
     pub(crate) fn is_possible(self, members: usize, replicas: usize, restores: usize) -> bool {
-        // A restore without a bump leaves two meanings of a revision in the backup.
-        let spoils_backup = self == Fault::RestoreOthers && restores > 0;
+        // These have no bump, so the backup may keep a revision that the cluster then gives to another write.
+        let spoils_backup =
+            matches!(self, Fault::RestoreOthers | Fault::ForceNewCluster) && restores > 0;
         self.min_members() <= members
             && (replicas == 0 || !self.is_operator_act())
             && !spoils_backup

@@ -99,9 +99,8 @@ impl Options {
                 && fault.is_possible(self.members, self.replicas, self.restores)
         });
         if !skipped.is_empty() {
-            print(format!(
-                "skipped, since they need more members, no replicas or the simulation: {skipped:?}"
-            ));
+            let needs = "more members, no replicas, no backup or the simulation";
+            print(format!("skipped, since they need {needs}: {skipped:?}"));
         }
         possible
     }
