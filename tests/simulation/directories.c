@@ -6,10 +6,9 @@
 
 #include "disk.h"
 
-bool may_change(const Entry *entry) {
-    if (!draw_failure(entry->disk, DISK_WRITE)) return true;
-    errno = EIO;
-    return false;
+/// Returns whether an entry may be changed. If not, it sets `errno`.
+static bool may_change(const Entry *entry) {
+    return !fails_at_path(entry->disk, DISK_WRITE, entry->path);
 }
 
 /// Notes a new directory or symbolic link, if the call with this result has made one.

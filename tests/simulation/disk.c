@@ -30,11 +30,20 @@ bool wait_for_thaw(const Disk *disk) {
     return true;
 }
 
-bool draw_failure(const Disk *disk, DiskOperation operation) {
-    uint64_t per_mille = disk->failures_per_mille[operation];
-    if (per_mille == 0 || !is_fallible(disk) || draw(DRAW_DISK, 1000) >= per_mille) return false;
-    note("disk fails", host_of_disk(disk), operation);
+bool fails_at_path(const Disk *disk, DiskOperation operation, const char *path) {
+    const Failures *failures = &disk->failures[operation];
+    if (failures->per_mille == 0 || !is_fallible(disk) || !strstr(path, failures->files)) return false;
+    if (draw(DRAW_DISK, 1000) >= failures->per_mille) return false;
+    note("disk fails", operation, failures->error);
+    errno = failures->error;
     return true;
+}
+
+bool fails_in_file(const Disk *disk, DiskOperation operation, int descriptor) {
+    if (disk->failures[operation].per_mille == 0) return false;
+    char path[PATH_BYTES];
+    path_of_descriptor(descriptor, path);
+    return fails_at_path(disk, operation, path);
 }
 
 int64_t free_bytes(const Disk *disk) {

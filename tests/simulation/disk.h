@@ -18,6 +18,14 @@ constexpr int PATH_BYTES = 512;
 
 typedef enum { DISK_READ, DISK_WRITE, DISK_SYNC, DISK_OPERATIONS } DiskOperation;
 
+/// Which calls of one operation fail.
+typedef struct {
+    uint64_t per_mille;
+    int error;
+    /// Only those on files whose path has this part.
+    char files[32];
+} Failures;
+
 typedef struct {
     /// The directory of its files; empty if the host has no disk of its own.
     char root[PATH_BYTES];
@@ -31,7 +39,7 @@ typedef struct {
     bool is_frozen;
     /// Once this many names have changed since the start of the run, no sync ends.
     uint64_t hangs_at_change;
-    uint64_t failures_per_mille[DISK_OPERATIONS];
+    Failures failures[DISK_OPERATIONS];
 } Disk;
 
 typedef struct SavedPage SavedPage;
@@ -54,6 +62,8 @@ typedef struct Inode {
     SavedPage *saved_pages;
     uint64_t syncs_begun;
     uint64_t syncs_failed;
+    /// The error of the last of those.
+    int sync_error;
     /// How many changes of the journal must be durable for it to exist.
     uint64_t created_by;
     /// The same for all its names, and for the entries of a directory.
@@ -87,8 +97,9 @@ int host_of_disk(const Disk *disk);
 bool is_fallible(const Disk *disk);
 /// Waits while the disk is frozen. Returns whether it was.
 bool wait_for_thaw(const Disk *disk);
-/// Draws whether this operation fails with `EIO`.
-bool draw_failure(const Disk *disk, DiskOperation operation);
+/// These two draw whether an operation fails. If it does, they set `errno`.
+bool fails_at_path(const Disk *disk, DiskOperation operation, const char *path);
+bool fails_in_file(const Disk *disk, DiskOperation operation, int descriptor);
 int64_t free_bytes(const Disk *disk);
 /// Counts the state `EVENT-in-log`, `EVENT-in-revisions` or `EVENT-in-rocksdb`, by the kind of the file.
 void reach_in_file(const char *event, int descriptor);
@@ -133,11 +144,6 @@ uint64_t count_changes(const Disk *disk);
 void commit_changes(Disk *disk, uint64_t count);
 /// Undoes any number of the newest changes that are not durable, and commits the others.
 void lose_changes(Disk *disk);
-
-// directories.c
-
-/// Returns whether an entry may be changed. If not, it sets `errno`.
-bool may_change(const Entry *entry);
 
 #pragma GCC visibility pop
 

@@ -7,7 +7,7 @@
 //     disk HOST hang CHANGES                once so many more names have changed, no sync ends
 //     disk HOST thaw                        ends both
 //     disk HOST leave BYTES | all           another program takes all other free space, or none
-//     disk HOST fail read|write|sync PER_MILLE
+//     disk HOST fail read|write|sync PER_MILLE EIO|ENOSPC PART_OF_PATH
 //     disk HOST bad-page OFFSET PATH        reads of that page fail until it is written
 //     disk HOST cut-power                   once no process uses the disk
 
@@ -43,7 +43,11 @@ static void set_failures(Disk *disk, const Command *command) {
     static const char *const NAMES[DISK_OPERATIONS] = {"read", "write", "sync"};
     for (int operation = 0; operation < DISK_OPERATIONS; operation++) {
         if (!is_word(command, 3, NAMES[operation])) continue;
-        disk->failures_per_mille[operation] = number_at(command, 4);
+        Failures *failures = &disk->failures[operation];
+        failures->per_mille = number_at(command, 4);
+        failures->error = is_word(command, 5, "ENOSPC") ? ENOSPC : EIO;
+        if (command->count <= 6) fail("a command for failures lacks their files");
+        snprintf(failures->files, sizeof failures->files, "%s", command->words[6]);
         return;
     }
     fail("a disk cannot fail to %s", command->words[3]);

@@ -42,7 +42,7 @@ static int64_t length_limit(const Inode *inode) {
 /// space, as if no file had holes.
 static int resize(Inode *inode, int descriptor, int64_t length) {
     wait_for_thaw(inode->disk);
-    if (draw_failure(inode->disk, DISK_WRITE)) return fail_in_file(descriptor, EIO);
+    if (fails_in_file(inode->disk, DISK_WRITE, descriptor)) return fail_in_file(descriptor, errno);
     if (length > length_limit(inode)) return fail_in_file(descriptor, ENOSPC);
     if (REAL(ftruncate)(descriptor, length) != 0) return -1;
     note("resize", inode->number, length);
@@ -69,7 +69,7 @@ static int open_unnamed(int directory, const char *path, int flags, mode_t mode)
 }
 
 static int create(Entry *entry, int flags, mode_t mode) {
-    if (!may_change(entry)) return -1;
+    if (fails_at_path(entry->disk, DISK_WRITE, entry->path)) return -1;
     int descriptor = REAL(openat)(AT_FDCWD, entry->path, flags, mode);
     if (descriptor < 0 || REAL(fstat)(descriptor, &entry->status) != 0) return -1;
     entry->inode = add_inode(entry->disk, &entry->status);
@@ -104,8 +104,9 @@ int file_open(int directory, const char *path, int flags, mode_t mode) {
 static ssize_t read_part(int descriptor, struct iovec part, int64_t offset) {
     struct stat status;
     const Inode *inode = inode_of_descriptor(descriptor, &status);
-    if (inode && draw_failure(inode->disk, DISK_READ)) return fail_in_file(descriptor, EIO);
-    if (inode && inode->bad_page_end > 0 && is_fallible(inode->disk)) {
+    if (!inode) return REAL(preadv2)(descriptor, &part, 1, offset, 0);
+    if (fails_in_file(inode->disk, DISK_READ, descriptor)) return fail_in_file(descriptor, errno);
+    if (inode->bad_page_end > 0 && is_fallible(inode->disk)) {
         int64_t start = offset == AT_POSITION ? lseek(descriptor, 0, SEEK_CUR) : offset;
         int64_t readable = inode->bad_page_end - PAGE_BYTES - start;
         if (readable > 0) {
@@ -122,7 +123,7 @@ static ssize_t write_part(int descriptor, struct iovec part, int64_t offset) {
     Inode *inode = inode_of_descriptor(descriptor, &status);
     if (!inode || part.iov_len == 0) return REAL(pwritev2)(descriptor, &part, 1, offset, 0);
     wait_for_thaw(inode->disk);
-    if (draw_failure(inode->disk, DISK_WRITE)) return fail_in_file(descriptor, EIO);
+    if (fails_in_file(inode->disk, DISK_WRITE, descriptor)) return fail_in_file(descriptor, errno);
     int flags = REAL(fcntl)(descriptor, F_GETFL);
     if (flags & O_DSYNC) fail("a file is open with O_SYNC or O_DSYNC, which are not simulated");
     int64_t start = offset == AT_POSITION ? lseek(descriptor, 0, SEEK_CUR) : offset;
@@ -212,7 +213,8 @@ static int sync_file(int descriptor, SyncKind kind) {
         block(WAIT_DISK, host_of_disk(disk), NEVER);
     }
     note("sync", inode->number, sync);
-    if (draw_failure(disk, DISK_SYNC)) {
+    if (fails_in_file(disk, DISK_SYNC, descriptor)) {
+        inode->sync_error = errno;
         mark_pages_failed(inode, sync);
         inode->syncs_failed++;
     } else {
@@ -220,7 +222,7 @@ static int sync_file(int descriptor, SyncKind kind) {
         inode->durable_length = larger(inode->durable_length, smaller(length, inode->length));
         commit_changes(disk, changes);
     }
-    return take_failed_sync(inode, descriptor) ? fail_in_file(descriptor, EIO) : 0;
+    return take_failed_sync(inode, descriptor) ? fail_in_file(descriptor, inode->sync_error) : 0;
 }
 
 int fsync(int descriptor) {

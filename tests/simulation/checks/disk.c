@@ -95,9 +95,9 @@ static void move_through_a_directory(void) {
 static void fail_a_sync(void) {
     int file = fill(FILE_PATH, 0, 'n');
     int earlier = open_file(FILE_PATH, O_RDONLY);
-    control("disk 1 fail sync 1000");
+    control("disk 1 fail sync 1000 EIO /file");
     REQUIRE(fsync(file) < 0 && errno == EIO);
-    control("disk 1 fail sync 0");
+    control("disk 1 fail sync 0 EIO /");
     REQUIRE(fsync(file) == 0 && fsync(open_file(FILE_PATH, O_RDONLY)) == 0);
     REQUIRE(fsync(earlier) < 0 && errno == EIO);
     REQUIRE(fsync(earlier) == 0);

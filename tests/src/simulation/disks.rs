@@ -44,10 +44,10 @@ impl SimulatedDisk {
         control::send(&format!("disk {} {command}", self.host));
     }
 
-    fn set_failures(&self, Failures { reads, writes, syncs }: Failures) {
-        self.send(&format!("fail read {reads}"));
-        self.send(&format!("fail write {writes}"));
-        self.send(&format!("fail sync {syncs}"));
+    fn set_failures(&self, Failures { reads, writes, syncs, error, files }: Failures) {
+        self.send(&format!("fail read {reads} EIO {files}"));
+        self.send(&format!("fail write {writes} {error} {files}"));
+        self.send(&format!("fail sync {syncs} {error} {files}"));
     }
 }
 
@@ -65,7 +65,11 @@ impl Disk for SimulatedDisk {
     }
 
     fn cut_power(&self) {
-        self.set_failures(Failures { reads: 0, writes: Failures::ALL, syncs: Failures::ALL });
+        self.set_failures(Failures {
+            writes: Failures::ALL,
+            syncs: Failures::ALL,
+            ..Failures::NONE
+        });
     }
 
     fn restore_power(&self) {
@@ -85,7 +89,7 @@ impl Disk for SimulatedDisk {
     }
 
     fn repair(&self) {
-        self.set_failures(Failures::default());
+        self.set_failures(Failures::NONE);
         self.send("leave all");
         self.send("thaw");
     }

@@ -14,7 +14,7 @@ use super::disk::{Disk, Trouble};
 const SECTOR_BYTES: usize = 512;
 /// Parts of the names of the log's segments, revision files, index files, and RocksDB's tables and list of files.
 /// The kind is drawn first, so that a rare one is hit as often. All other files are one more kind.
-const KINDS: [&str; 5] = [".segment", "revisions-0", "revisions-f", ".sst", "MANIFEST"];
+pub(super) const KINDS: [&str; 5] = [".segment", "revisions-0", "revisions-f", ".sst", "MANIFEST"];
 /// No member reads these files. RocksDB's log is one of them.
 const UNREAD: [&str; 3] = ["LOG", "etcd-reserve", ".spare"];
 

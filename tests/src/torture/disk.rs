@@ -10,7 +10,7 @@ use crate::VolatileDisk;
 pub(crate) enum Trouble<'t> {
     /// Another program takes all space but this.
     Full { free_bytes: u64 },
-    /// Some calls fail with `EIO`.
+    /// Some calls fail.
     Failing(Failures),
     /// No sync ends, once so many files have been created, renamed or removed.
     Hanging { after_changes: u32 },
@@ -19,16 +19,22 @@ pub(crate) enum Trouble<'t> {
 }
 
 /// How many of a thousand calls fail.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct Failures {
     pub(crate) reads: u32,
     /// Also the calls that change a directory.
     pub(crate) writes: u32,
     pub(crate) syncs: u32,
+    /// `EIO` or `ENOSPC`, for writes and syncs. A thin volume or NFS may run out of space at any of them.
+    pub(crate) error: &'static str,
+    /// Only the files whose path has this part fail.
+    pub(crate) files: &'static str,
 }
 
 impl Failures {
     pub(crate) const ALL: u32 = 1000;
+    pub(crate) const NONE: Failures =
+        Failures { reads: 0, writes: 0, syncs: 0, error: "EIO", files: "/" };
 }
 
 /// The disk of one member, real or simulated.

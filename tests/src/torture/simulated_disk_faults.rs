@@ -8,7 +8,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
-use super::damage::{Damage, Victim};
+use super::damage::{Damage, KINDS, Victim};
 use super::disk::{Disk, Failures, Trouble};
 use super::machines::Link;
 use super::nemesis::Nemesis;
@@ -19,12 +19,13 @@ use crate::Signal;
 
 /// The most that a full disk has left: nothing, less than a flush, or enough for any of the levels of free space.
 const FREE_BYTES: [u64; 4] = [0, 0, 1 << 20, 64 << 20];
-const FAILURES_PER_MILLE: [u32; 4] = [10, 50, 300, Failures::ALL];
+const FAILURES_PER_MILLE: [u32; 3] = [20, 300, Failures::ALL];
 const MAX_POWER_CUTS: usize = 4;
 /// A flush changes a few names, and a start or the install of a Raft snapshot some dozens.
 const CHANGES_BEFORE_HANGING: [u32; 2] = [8, 64];
 /// A member looks each second whether a read has found damage, and a leader then hands over before it exits.
 const TIME_TO_NOTICE: Duration = Duration::from_millis(1500);
+const TIME_TO_MEET_DAMAGE: Duration = Duration::from_millis(300);
 const FILES_ARE_THERE: &str = "the driver can read and write the member's files";
 
 /// A fault of one member's disk. Each ends once that member serves again.
@@ -52,17 +53,17 @@ impl<'f> DiskFault<'f> {
         if self.random.random_ratio(1, 2) {
             self.supervisor.stop(Signal::KILL)?;
         }
-        self.supervisor.keep_running_for(self.duration)?;
+        self.supervisor.keep_busy_for(self.duration)?;
         self.disk().repair();
         self.supervisor.keep_running_for(TIME_TO_NOTICE)?;
         self.supervisor.wait_until_serving()
     }
 
-    /// Some calls fail with `EIO`. A later power cut shows whether the member has relied on a failed sync.
+    /// Some calls fail. A later power cut shows whether the member has relied on a failed sync.
     pub(super) fn fail_calls(mut self) -> Result<(), Violation> {
         let failures = self.draw_failures();
         self.disk().begin(Trouble::Failing(failures));
-        self.supervisor.keep_running_for(self.duration)?;
+        self.supervisor.keep_busy_for(self.duration)?;
         self.disk().repair();
         self.supervisor.wait_until_serving()?;
         let uptime = self.draw_part_of_duration();
@@ -120,11 +121,15 @@ impl<'f> DiskFault<'f> {
     /// Reads fail only beside peers, since a lone member that takes that for damage needs an operator.
     fn draw_failures(&mut self) -> Failures {
         let share = *FAILURES_PER_MILLE.choose(self.random).expect("there are shares");
-        let none = Failures::default();
+        let error = if self.random.random_ratio(1, 3) { "ENOSPC" } else { "EIO" };
+        // If all files failed each time, the log would nearly always be the first.
+        let files = KINDS.get(self.random.random_range(0..=KINDS.len())).copied();
+        let none =
+            Failures { error, files: files.unwrap_or(Failures::NONE.files), ..Failures::NONE };
         let mut kinds = vec![Failures { writes: share, ..none }, Failures { syncs: share, ..none }];
         if self.supervisor.has_peers() {
             kinds.push(Failures { reads: share, ..none });
-            kinds.push(Failures { reads: share, writes: share, syncs: share });
+            kinds.push(Failures { reads: share, writes: share, syncs: share, ..none });
         }
         *kinds.choose(self.random).expect("there are kinds")
     }
@@ -149,7 +154,7 @@ impl<'f> DiskFault<'f> {
         let damage = match self.random.random_range(0..6) {
             0 => {
                 let older = self.while_paused(DiskFault::draw_victim);
-                self.supervisor.keep_running_for(self.duration)?;
+                self.supervisor.keep_busy_for(self.duration)?;
                 self.supervisor.stop(Signal::TERM)?;
                 return Ok(older.put_back().expect(FILES_ARE_THERE));
             }
@@ -186,11 +191,12 @@ impl<'f> DiskFault<'f> {
 
     fn outlast(&mut self, damage: &Damage) -> Result<(), Violation> {
         if self.supervisor.member().is_started() {
-            self.supervisor.keep_running_for(self.duration)?;
+            self.supervisor.keep_busy_for(self.duration)?;
             self.supervisor.stop(Signal::TERM)?;
         }
         let mut fate = self.supervisor.wait_for_fate()?;
         if fate == Fate::Serves {
+            self.supervisor.keep_busy_for(TIME_TO_MEET_DAMAGE)?;
             self.compare_hashes()?;
             self.supervisor.keep_running_for(TIME_TO_NOTICE)?;
             fate = self.supervisor.wait_for_fate()?;

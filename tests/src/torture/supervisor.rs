@@ -61,10 +61,16 @@ impl<'n> Supervisor<'n> {
         self.nemesis.plan.members >= 3
     }
 
+    /// Keeps the member running for `duration`, while the clients work at full speed at first.
+    pub(super) fn keep_busy_for(&mut self, duration: Duration) -> Result<(), Violation> {
+        let start = Instant::now();
+        self.nemesis.history.pace.burst(start..start + duration.min(LONGEST_BURST));
+        self.keep_running_for(duration)
+    }
+
     /// Keeps the member running for `duration`.
     pub(super) fn keep_running_for(&mut self, duration: Duration) -> Result<(), Violation> {
         let start = Instant::now();
-        self.nemesis.history.pace.burst(start..start + duration.min(LONGEST_BURST));
         loop {
             self.restart_if_due();
             sleep(POLL_INTERVAL.min(duration.saturating_sub(start.elapsed())));
