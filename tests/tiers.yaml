@@ -34,8 +34,15 @@
     - "operations::outages::a_clock_that_jumps"
     - "operations::outages::a_sync_that_hangs"
     - "reads::reads_do_not_wait_for_stalled_disks"
+    - "simulation::"
     - "slowness::stalled_disk::"
     - "torture::"
+
+- tier: base
+  needs: x86-64, and programs that may run without random addresses
+  probe: test "$(uname -m)" = x86_64 && setarch -R true
+  tests:
+    - "simulation::"
 
 - tier: base
   needs: access to /dev/fuse
@@ -241,7 +248,6 @@
     - "backup::bucket::a_private_ca_is_trusted_and_slips_in_the_variables_are_named"
     - "backup::bucket::the_backup_outlasts_the_faults_of_its_bucket"
     - "backup::bucket::the_secret_key_can_be_in_a_file"
-    - "torture::restores_"
 
 - tier: extended
   needs: root, to act as other users and lock memory
@@ -306,4 +312,4 @@
   only_slow: true
   tests:
     - "parity::etcd_matches_itself"
-    - "torture::planted_defects_"
+    - "simulation::planted_defects_"

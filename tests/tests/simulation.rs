@@ -11,12 +11,35 @@ const WITHOUT_STALLS: &str = "--without-stalls";
 
 #[test]
 fn a_cluster_keeps_its_guarantees_through_kills_partitions_and_installs() {
-    check_seed("--seed=1 --members=3 --faults=kill,partition,snapshot-while-serving");
+    check_seed(
+        "--seed=1 --members=3 --faults=kill,kill-all,stop,partition,snapshot-while-serving",
+        &["Kill, leader", "Partition, leader", "install-while-serving"],
+    );
 }
 
 #[test]
-fn a_single_member_keeps_its_guarantees_through_power_cuts_and_a_full_disk() {
-    check_seed("--seed=2 --members=1 --faults=kill,power-cut,full-disk");
+fn a_single_member_keeps_its_guarantees_on_a_failing_disk() {
+    let faults = "repeated-power-cut,full-disk,flaky-disk,damaged-file";
+    check_seed(&format!("--seed=2 --members=1 --faults={faults}"), &["4 faults"]);
+}
+
+#[test]
+fn clients_go_on_after_a_restore_from_the_backup() {
+    check_seed("--seed=3 --members=1 --faults=lost-disks", &["archive-restored"]);
+}
+
+/// Each fault happens once. The seed was chosen for a plan with which the output has the `expected` parts. If a change of
+/// the draws has removed one, choose another seed.
+#[track_caller]
+fn check_seed(scenario: &str, expected: &[&str]) {
+    if server_is_ours() {
+        let run = Run::of(&format!("{scenario} --seconds=1 {WITHOUT_STALLS}"));
+        assert!(run.has_passed, "{}", run.output);
+        let (happened, _) = run.output.split_once("never reached").unwrap_or((&run.output, ""));
+        for part in expected {
+            assert!(happened.contains(part), "no {part:?} in {happened}");
+        }
+    }
 }
 
 #[test]
@@ -29,18 +52,10 @@ fn the_simulated_network_behaves_as_tcp_does() {
     check_library("network").unwrap();
 }
 
-#[track_caller]
-fn check_seed(scenario: &str) {
-    if server_is_ours() {
-        let run = Run::of(&format!("{scenario} --seconds=15 {WITHOUT_STALLS}"));
-        assert!(run.has_passed, "{}", run.output);
-    }
-}
-
 #[test]
 fn a_seed_repeats_its_trace() {
     if server_is_ours() {
-        let scenario = format!("--seconds=2 --members=3 --faults=power-cut {WITHOUT_STALLS}");
+        let scenario = format!("--seconds=1 --members=3 --faults=power-cut {WITHOUT_STALLS}");
         // The first time it runs beside another seed, and with two CPUs on another one.
         let both = Run::of(&format!("--seed=1 --seeds=2 --jobs=2 {scenario}"));
         let again = Run::of(&format!("--seed=2 {scenario}"));

@@ -69,10 +69,14 @@ impl Launcher {
     /// The command that runs a scenario again.
     pub(super) fn command_line(&self, scenario: &Scenario) -> String {
         let command = format!("cargo xtask simulate {}", scenario.arguments().join(" "));
-        if self.server.parent() == Some(&profile_directory()) {
-            return command;
+        let usual = profile_directory();
+        match self.server.parent() {
+            Some(directory) if directory == usual => command,
+            Some(directory) if directory == usual.with_file_name("release") => {
+                format!("{command} --release")
+            }
+            _ => format!("ETCD_SERVER={} {command}", self.server.display()),
         }
-        format!("ETCD_SERVER={} {command}", self.server.display())
     }
 
     /// Runs a scenario on the processor with this number. `print` gets each line of the driver.

@@ -1,6 +1,6 @@
 //! Compiles the simulation's library.
 
-use std::fs;
+use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 
@@ -31,10 +31,11 @@ pub(super) fn provide(directory: &Path) -> Result<PathBuf> {
         fs::read(file)?.hash(&mut hasher);
     }
     let library = directory.join(format!("library-{:016x}.so", hasher.finish()));
+    // Tests start several launchers at once, and compiling takes seconds.
+    let lock = File::create(directory.join("library.lock"))?;
+    lock.lock()?;
     if !library.exists() {
-        // Another launcher may compile it at the same time.
-        let scratch = tempfile::tempdir_in(directory)?;
-        let compiled = scratch.path().join("library.so");
+        let compiled = directory.join("library.unfinished");
         files.retain(|file| has_extension(file, "c"));
         preloaded::compile_all(&files, &compiled, &FLAGS);
         fs::rename(compiled, &library)?;

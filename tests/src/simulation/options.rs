@@ -34,7 +34,7 @@ pub(super) struct Scenario {
     /// Decides the cluster, its clients and faults, and the order of all threads; random by default.
     #[arg(long, default_value_t = u64::from(rand::random::<u32>()), hide_default_value = true)]
     pub(super) seed: u64,
-    /// Faults begin for this many simulated seconds.
+    /// The faults go on for this many simulated seconds, and until each kind has happened.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(super) seconds: u64,
     /// The number of members; the seed draws 1, 3 or 5 by default.

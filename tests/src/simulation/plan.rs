@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::ValueEnum as _;
 use rand::RngExt;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
 use super::options::Scenario;
 use crate::torture::{Fault, Plan, Workload};
@@ -17,8 +17,8 @@ const MEMBERS: [usize; 8] = [1, 3, 3, 3, 3, 3, 3, 5];
 /// With few entries between snapshots, a short absence is enough for an install. With many, members catch up from the log.
 const SNAPSHOT_COUNTS: [u32; 6] = [10, 20, 20, 40, 80, 200];
 const MAX_KINDS: usize = 5;
-/// No fault and its recovery take less, so a plan with one for each of these is never used up.
-const SHORTEST_FAULT_MS: u64 = 100;
+/// Each kind of fault happens once in a round. No round takes less, so the plan lasts until its time limit.
+const SHORTEST_ROUND_MS: u64 = 100;
 
 /// A planted defect gets the cluster and the clients of torture, all of whose checkers run.
 const PAUSE_WITH_DEFECT: Duration = Duration::from_millis(20);
@@ -55,9 +55,11 @@ pub(super) fn draw(scenario: &Scenario, workload: &Workload, random: &mut StdRng
         restores: if has_backup { random.random_range(1..=3) } else { 0 },
         defect: scenario.defect,
     };
-    let kinds = draw_kinds(scenario, &plan, random);
-    let count = scenario.seconds * 1000 / SHORTEST_FAULT_MS;
-    plan.faults = (0..count).filter_map(|_| kinds.choose(random).copied()).collect();
+    let mut kinds = draw_kinds(scenario, &plan, random);
+    for _ in 0..scenario.seconds * 1000 / SHORTEST_ROUND_MS {
+        kinds.shuffle(random);
+        plan.faults.extend(&kinds);
+    }
     plan
 }
 

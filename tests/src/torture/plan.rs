@@ -18,7 +18,7 @@ pub(crate) struct Plan {
     pub(crate) founders: usize,
     /// The faults, in their order.
     pub(crate) faults: Vec<Fault>,
-    /// No fault begins later than this after the first one.
+    /// After this time, the faults end at the first one whose kind has happened before.
     pub(crate) time_limit: Option<Duration>,
     /// The share of faults that hit the leader.
     pub(crate) leader_percent: u32,

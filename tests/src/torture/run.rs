@@ -95,9 +95,12 @@ impl<'r> Run<'r> {
     fn inject_all(&mut self) -> Result<(), Violation> {
         let plan = self.nemesis.plan.clone();
         let end = plan.time_limit.map(|limit| Instant::now() + limit);
-        let has_time = || end.is_none_or(|end| Instant::now() < end);
         let mut gaps = BTreeMap::<Fault, Gaps>::new();
-        for &fault in plan.faults.iter().take_while(|_| has_time()) {
+        for &fault in &plan.faults {
+            let is_late = end.is_some_and(|end| Instant::now() >= end);
+            if is_late && gaps.contains_key(&fault) {
+                break;
+            }
             self.nemesis.machines.vary(self.random);
             let calm = Duration::from_millis(self.random.random_range(plan.calm_ms.clone()));
             std::thread::sleep(calm);

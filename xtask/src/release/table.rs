@@ -44,9 +44,10 @@ pub(super) const EACH_NIGHT: &str = "the slower tests, those that preload a libr
     jumps of the clock, an hour of the simulation, full rounds, the sweeps of hosts and routines, the crates' compatibility, \
     and the advisories";
 
-/// This runs first in each night, on the `dev` build, whose assertions are part of the checks.
+/// This runs first in each night, on a release build. The `dev` build spends half of its time on the assertions of
+/// openraft, which the fixed seeds and the simulation of Raft have.
 pub(super) const SIMULATION: &[Part] =
-    parts!["simulation" => "cargo xtask simulate --minutes=60 --failures=10",];
+    parts!["simulation" => "cargo xtask simulate --release --minutes=60 --failures=10",];
 
 /// One of these lists runs each night, on the `dev` build.
 pub(super) const NIGHTS: [&[Part]; 4] = [
