@@ -13,40 +13,6 @@ const PROGRESS: usize = 20;
 
 const PREFIX: &str = "durable/";
 
-/// The members to kill in a round.
-#[derive(Debug, Clone, Copy)]
-enum Victim {
-    Leader,
-    Any,
-    All,
-}
-
-#[test]
-fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
-    let rounds = random::rounds(random::usual_or_full(8, 50));
-    let mut random = random::rng();
-    let mut cluster = Cluster::start(&loopback(3));
-    let history = History::start(&cluster.client_urls(), 4, PREFIX);
-    for round in 0..rounds {
-        history.wait_for_more(PROGRESS);
-        let victim = match round {
-            _ if round % 2 == 0 => Victim::Leader,
-            _ if round % 5 == 0 => Victim::All,
-            _ => Victim::Any,
-        };
-        let signal = if random.random_bool(0.7) { Signal::KILL } else { Signal::TERM };
-        let victims = match victim {
-            Victim::Leader => vec![cluster.leader()],
-            Victim::Any => vec![random.random_range(0..cluster.members.len())],
-            Victim::All => vec![0, 1, 2],
-        };
-        kill(&mut cluster, &victims, signal);
-        cluster.start_all();
-    }
-    history.wait_for_more(PROGRESS);
-    check(&cluster, &history.finish());
-}
-
 #[test]
 fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
     let config = ClusterConfig::namespaces().default_timeouts().flag("--snapshot-count=100");

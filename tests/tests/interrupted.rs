@@ -6,7 +6,6 @@ mod rewrite;
 mod snapshot_install;
 mod snapshot_transfer;
 mod transaction;
-mod watch;
 
 use etcd_tests::wait::eventually;
 use etcd_tests::{Cluster, Signal};

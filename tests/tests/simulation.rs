@@ -12,7 +12,7 @@ const WITHOUT_STALLS: &str = "--without-stalls";
 #[test]
 fn a_cluster_keeps_its_guarantees_through_kills_partitions_and_installs() {
     check_seed(
-        "--seed=1 --members=3 --faults=kill,kill-all,stop,partition,snapshot-while-serving",
+        "--seed=2 --members=3 --faults=kill,kill-all,stop,partition,snapshot-while-serving",
         &["Kill, leader", "Partition, leader", "install-while-serving"],
     );
 }
@@ -20,12 +20,18 @@ fn a_cluster_keeps_its_guarantees_through_kills_partitions_and_installs() {
 #[test]
 fn a_single_member_keeps_its_guarantees_on_a_failing_disk() {
     let faults = "repeated-power-cut,full-disk,flaky-disk,damaged-file";
-    check_seed(&format!("--seed=2 --members=1 --faults={faults}"), &["4 faults"]);
+    check_seed(
+        &format!("--seed=3 --members=1 --faults={faults}"),
+        &["Replays, Churn", "Users, Tenants"],
+    );
 }
 
 #[test]
 fn clients_go_on_after_a_restore_from_the_backup() {
-    check_seed("--seed=3 --members=1 --faults=lost-disks", &["archive-restored"]);
+    check_seed(
+        "--seed=4 --members=1 --faults=lost-disks",
+        &["archive-restored", "restores were right"],
+    );
 }
 
 /// Each fault happens once. The seed was chosen for a plan with which the output has the `expected` parts. If a change of
