@@ -15,6 +15,7 @@
 #include <sys/mount.h>
 #include <sys/personality.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 constexpr rlim_t STACK_BYTES = 8 << 20;
@@ -35,12 +36,13 @@ static void write_file(const char *path, const char *text) {
     REAL(close)(file);
 }
 
-/// Only root can have a mount namespace without a user namespace.
+/// Only root can have a mount namespace without a user namespace. The user becomes root in it,
+/// because the server takes other steps for root, and a seed must not depend on who runs it.
 static void enter_user_namespace(void) {
     char users[32];
     char groups[32];
-    snprintf(users, sizeof users, "%1$u %1$u 1", geteuid());
-    snprintf(groups, sizeof groups, "%1$u %1$u 1", getegid());
+    snprintf(users, sizeof users, "0 %u 1", geteuid());
+    snprintf(groups, sizeof groups, "0 %u 1", getegid());
     check(unshare(CLONE_NEWUSER | CLONE_NEWNS), "create a user namespace");
     write_file("/proc/self/setgroups", "deny");
     write_file("/proc/self/uid_map", users);
@@ -98,6 +100,7 @@ static void set_limit(int resource, rlim_t limit) {
 
     set_limit(RLIMIT_NOFILE, MAX_DESCRIPTORS);
     set_limit(RLIMIT_CORE, 0);
+    umask(S_IWGRP | S_IWOTH);
     check(close_range(STDERR_FILENO + 1, ~0U, 0), "close the inherited descriptors");
     setenv(PROCESS_VARIABLE, "00", true);
     setenv("TZ", "UTC0", true);
