@@ -15,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use super::fault::Fault;
 use super::nemesis::Nemesis;
 use super::sampler::{self, Sampler, own_part, read_keys, read_state};
-use super::violation::{Property, Violation};
+use super::violation::{Property, Violation, first_difference};
 use crate::Member;
 use crate::backup::{Archive, BucketFault, BucketProxy, Span, State, VersionedBucket};
 
@@ -223,9 +223,10 @@ impl BackupCheck {
         });
         let state = state.transpose().map_err(|it| failed(it.to_string()))?;
         let expected = nemesis.history.lock().events.state_at(revision);
-        Property::Restorable.require(expected.as_ref() == Some(&keys), || {
-            format!("{arguments:?} restores {keys:?}, and the events give {expected:?}")
-        })?;
+        let expected = expected.ok_or_else(|| failed("the event log lacks it".to_owned()))?;
+        if let Some(difference) = first_difference(keys.into_values(), expected.into_values()) {
+            return Err(failed(format!("the restore has {difference}")));
+        }
         Property::Restorable.require(state.as_ref() == sample, || {
             format!("{arguments:?} restores {state:?}, and the cluster had {sample:?}")
         })
