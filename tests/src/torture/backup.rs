@@ -141,7 +141,7 @@ impl BackupCheck {
         let last = read_state(nemesis)?;
         let (current, spans) = self.wait_for(nemesis, last.revision)?;
         let verified = self.archive.run(&["verify", "--timeline", &current]);
-        verified.map_err(|output| Property::Restorable.violated(output))?;
+        verified.map_err(|output| Property::Restorable.violated(format!("{output:?}")))?;
         let timeline_of = |revision: i64| {
             spans.iter().rfind(|it| it.revisions.contains(&revision)).map(|it| &*it.timeline)
         };
@@ -210,7 +210,7 @@ impl BackupCheck {
         member.login = nemesis.cluster.members[0].login.separate();
         let target = format!("--to-revision={revision}");
         let arguments = ["--timeline", timeline, &target, "--bump-revision=0", "--old-users"];
-        let failed = |output| Property::Restorable.violated(format!("{arguments:?}: {output}"));
+        let failed = |output| Property::Restorable.violated(format!("{arguments:?}: {output:?}"));
         self.archive.restore(&member, &arguments).map_err(failed)?;
         let client = member.start_serving();
         let keys = read_keys(&client, revision).map_err(|it| failed(it.to_string()))?;

@@ -81,7 +81,7 @@ impl Etcdutl<'_> {
             };
             let Some(asked) = answers.iter().position(|(request, _)| refusal.contains(request))
             else {
-                return Err(Property::Recovery.violated(format!("etcdutl {words}: {refusal}")));
+                return Err(Property::Recovery.violated(format!("etcdutl {words}: {refusal:?}")));
             };
             words = format!("{words} {}", answers.remove(asked).1);
         }
@@ -108,7 +108,7 @@ impl Etcdutl<'_> {
 }
 
 fn unclear(output: &str) -> Violation {
-    Property::Recovery.violated(format!("the manual has no step for this output: {output}"))
+    Property::Recovery.violated(format!("the manual has no step for this output: {output:?}"))
 }
 
 /// Of several lineages, it chooses the one with the latest writes. Bumps follow the clock, so that has the highest revision.
