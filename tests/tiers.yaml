@@ -39,8 +39,8 @@
     - "torture::"
 
 - tier: base
-  needs: x86-64, and programs that may run without random addresses
-  probe: test "$(uname -m)" = x86_64 && setarch -R true
+  needs: x86-64, a compiler of C23 such as GCC 16, and programs that may run without random addresses
+  probe: test "$(uname -m)" = x86_64 && cc -std=c23 -fsyntax-only tests/simulation/world.h && setarch -R true
   tests:
     - "simulation::"
 

@@ -39,6 +39,14 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # The simulation's library is C23, which Debian 12's GCC cannot compile.
+      - name: Install GCC 16
+        run: |
+          micromamba create --yes --quiet --prefix /opt/gcc --channel conda-forge gcc_impl_linux-64=16 gxx_impl_linux-64=16
+          for name in cc gcc c++ g++; do
+            printf '#!/bin/sh\nexec /opt/gcc/bin/x86_64-conda-linux-gnu-%s --sysroot=/ "$@"\n' "$name" >"/usr/local/bin/$name"
+            chmod +x "/usr/local/bin/$name"
+          done
       - uses: actions/cache@v4
         with:
           path: |

@@ -62,7 +62,7 @@ fn the_simulated_network_behaves_as_tcp_does() {
 fn a_seed_repeats_its_trace() {
     if server_is_ours() {
         let scenario = format!("--seconds=1 --members=3 --faults=power-cut {WITHOUT_STALLS}");
-        // The first time it runs beside another seed, and with two CPUs on another one.
+        // The first time it runs beside another seed.
         let both = Run::of(&format!("--seed=1 --seeds=2 --jobs=2 {scenario}"));
         let again = Run::of(&format!("--seed=2 {scenario}"));
         assert!(both.has_passed && again.has_passed, "{}{}", both.output, again.output);

@@ -44,8 +44,8 @@ pub(super) const EACH_NIGHT: &str = "the slower tests, those that preload a libr
     jumps of the clock, an hour of the simulation, full rounds, the sweeps of hosts and routines, the crates' compatibility, \
     and the advisories";
 
-/// This runs first in each night, on a release build. The `dev` build spends half of its time on the assertions of
-/// openraft, which the fixed seeds and the simulation of Raft have.
+/// This runs first in each night, on a release build. The `dev` build spends half of its time in the thread of
+/// Raft, with the assertions of openraft, which the fixed seeds and the simulation of Raft have.
 pub(super) const SIMULATION: &[Part] =
     parts!["simulation" => "cargo xtask simulate --release --minutes=60 --failures=10",];
 
