@@ -18,14 +18,13 @@
 
 #include "world.h"
 
-/// The offsets of the call instructions in the server, ascending, as 32-bit numbers.
+/// The launcher's list of `Call`s, in the order of their offsets.
 #define SITES_FILE RUN_DIRECTORY "/stall-sites"
 #define SERVER "etcd-server"
 
 constexpr uint8_t BREAKPOINT = 0xcc;
 constexpr uintptr_t CODE_PAGE_BYTES = 4096;
 constexpr int MAX_SITES = 1 << 16;
-constexpr uint64_t CALLS_PER_SITE = 16;
 
 /// A breakpoint fires once, and is set again after this time.
 constexpr Nanos ARMING_INTERVAL = 100 * MILLISECOND;
@@ -35,12 +34,20 @@ constexpr int HOT_FIRINGS = 7;
 /// A breakpoint costs processor time, so a hot one is set only in one of so many intervals.
 constexpr uint64_t INTERVALS_PER_HOT_ARMING = 64;
 
-/// Stalls take from 0.1 ms to 1.6 s, and each order of magnitude is equally likely.
-constexpr Nanos SHORTEST_STALL = 100 * MICROSECOND;
-constexpr uint64_t STALL_DOUBLINGS = 14;
+/// Each order of magnitude of a stall's duration is equally likely. A request fits into a short
+/// stall, of up to 128 ms. Half of the runs also have stalls of up to 2 s, which outlast an election.
+constexpr Nanos SHORTEST_STALL = MILLISECOND;
+constexpr uint64_t SHORT_DOUBLINGS = 7;
+constexpr uint64_t LONG_DOUBLINGS = 11;
 /// The stalls of a process add up to a quarter of its time at most, so that it still makes progress.
 constexpr uint64_t TIME_PER_STALL_TIME = 4;
-constexpr Nanos MAX_CREDIT = 3 * SECOND;
+constexpr Nanos MAX_CREDIT = 4 * SECOND;
+
+typedef struct {
+    uint32_t offset;
+    /// It is a site in one of so many runs.
+    uint32_t odds;
+} Call;
 
 typedef struct {
     uint32_t offset;
@@ -50,6 +57,7 @@ typedef struct {
 
 static struct {
     bool is_on[MAX_HOSTS];
+    uint64_t doublings;
     int count;
     Site sites[MAX_SITES];
 } *stalls;
@@ -66,12 +74,13 @@ static Nanos credit = MAX_CREDIT;
 static void choose_sites(void) {
     int file = REAL(open)(SITES_FILE, O_RDONLY | O_CLOEXEC);
     if (file < 0) fail("cannot open %s", SITES_FILE);
-    uint32_t offsets[1024];
-    for (ssize_t bytes; (bytes = REAL(read)(file, offsets, sizeof offsets)) > 0;) {
-        for (size_t at = 0; at < bytes / sizeof *offsets; at++) {
-            if (draw(DRAW_STALL, CALLS_PER_SITE) != 0) continue;
+    stalls->doublings = draw(DRAW_STALL, 2) == 0 ? SHORT_DOUBLINGS : LONG_DOUBLINGS;
+    Call calls[1024];
+    for (ssize_t bytes; (bytes = REAL(read)(file, calls, sizeof calls)) > 0;) {
+        for (size_t at = 0; at < bytes / sizeof *calls; at++) {
+            if (draw(DRAW_STALL, calls[at].odds) != 0) continue;
             if (stalls->count == MAX_SITES) fail("there are over %d sites of stalls", MAX_SITES);
-            stalls->sites[stalls->count++].offset = offsets[at];
+            stalls->sites[stalls->count++].offset = calls[at].offset;
         }
     }
     REAL(close)(file);
@@ -109,9 +118,10 @@ static void maybe_stall(Site *site) {
     uint64_t firings_per_stall = 2U << site->firings;
     if (site->firings < HOT_FIRINGS) site->firings++;
     if (!stalls->is_on[own_host()] || draw(DRAW_STALL, firings_per_stall) != 0) return;
-    Nanos least = SHORTEST_STALL << draw(DRAW_STALL, STALL_DOUBLINGS);
+    Nanos least = SHORTEST_STALL << draw(DRAW_STALL, stalls->doublings);
     Nanos duration = draw_between(DRAW_STALL, least, 2 * least);
-    if (duration > credit) return;
+    // A long stall leaves credit for the short ones that follow it.
+    if (duration > credit / 2) return;
     credit -= duration;
     note("stall", site->offset, duration);
     reach("stall");
