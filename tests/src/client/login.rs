@@ -81,12 +81,18 @@ impl Login {
         token.clone()
     }
 
-    /// Another call may have replaced the token already, or be logging in.
-    fn forget(&self, used: &str) {
+    /// Makes the next call log in again. A restored member would not refuse an old token at once: it waits for the
+    /// token's index in its shorter log, for longer than clients do.
+    pub(crate) fn log_out(&self) {
+        self.forget_if(|_| true);
+    }
+
+    /// Does nothing during a login, which replaces the token anyway.
+    fn forget_if(&self, is_invalid: impl FnOnce(&str) -> bool) {
         if let Credentials::Password(session) = &self.0
             && let Ok(mut token) = session.token.try_lock()
         {
-            token.take_if(|token| token.as_str() == used);
+            token.take_if(|token| is_invalid(token));
         }
     }
 }
@@ -109,11 +115,12 @@ impl Service<http::Request<Body>> for LoginChannel {
             }
             poll_fn(|context| channel.poll_ready(context)).await?;
             let response = channel.call(request).await;
-            // A restored member does not refuse a token at once: it waits for the token's index in its shorter log.
+            // A connection breaks when its member stops, which loses its tokens.
             if let Some(token) = token
                 && response.as_ref().ok().is_none_or(is_unauthenticated)
             {
-                login.forget(&token);
+                // Another call may have replaced it already.
+                login.forget_if(|current| current == token);
             }
             response
         })
