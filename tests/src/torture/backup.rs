@@ -3,8 +3,9 @@
 //! The event log has the keys of every revision. Samples between the faults add the hash, leases, users and roles.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
 use etcd_proto::etcdserverpb::CompactionRequest;
@@ -28,6 +29,8 @@ const OUTAGES: [BucketFault; 6] = [
     BucketFault::Unavailable,
     BucketFault::NoBases,
 ];
+/// After an outage, a leader pauses for up to a minute before it tries to upload a base again.
+const UPLOAD_TIMEOUT: Duration = Duration::from_mins(2);
 /// Each look at the archive starts etcdutl.
 const DESCRIBE_PAUSE: Duration = Duration::from_secs(1);
 /// Far more than the clocks of the hosts drift apart in a run.
@@ -107,8 +110,11 @@ impl BackupCheck {
         }
     }
 
-    /// Draws a restorable moment. Returns the flags that name it, and a revision that it must have.
-    pub(super) fn draw_target(&mut self, nemesis: &Nemesis) -> Result<(String, i64), Violation> {
+    /// Draws a restorable moment. Returns the flags that name it, and the revisions that it may have.
+    pub(super) fn draw_target(
+        &mut self,
+        nemesis: &Nemesis,
+    ) -> Result<(String, RangeInclusive<i64>), Violation> {
         let mut spans = self.archive.spans();
         spans.retain(|span| *span.revisions.end() >= self.first_revision);
         let evidence = || format!("the archive has lost revision {}", self.first_revision);
@@ -122,11 +128,12 @@ impl BackupCheck {
         let has_times = length_ms > 0 && !nemesis.plan.faults.contains(&Fault::ClockJump);
         if has_times && self.random.random() {
             let time = earliest + TimeDelta::milliseconds(self.random.random_range(0..length_ms));
+            let last = last_sent_before(nemesis, time + CLOCK_MARGIN, revisions);
             let time = time.to_rfc3339_opts(SecondsFormat::Millis, true);
-            return Ok((format!("--timeline={timeline} --to-time={time}"), first));
+            return Ok((format!("--timeline={timeline} --to-time={time}"), first..=last));
         }
         let revision = self.random.random_range(first..=*revisions.end());
-        Ok((format!("--timeline={timeline} --to-revision={revision}"), revision))
+        Ok((format!("--timeline={timeline} --to-revision={revision}"), revision..=revision))
     }
 
     /// Heals the bucket, and revokes the sampler's leases.
@@ -188,7 +195,8 @@ impl BackupCheck {
 
     /// Waits until the archive reaches a revision. Returns the timeline that does, and all spans.
     fn wait_for(&self, nemesis: &Nemesis, revision: i64) -> Result<(String, Vec<Span>), Violation> {
-        nemesis.wait(Property::Restorable, &format!("revision {revision} in the archive"), || {
+        let condition = format!("revision {revision} in the archive");
+        nemesis.wait_within(UPLOAD_TIMEOUT, Property::Restorable, &condition, || {
             sleep(DESCRIBE_PAUSE);
             let spans = self.archive.spans();
             let timeline =
@@ -231,4 +239,18 @@ impl BackupCheck {
             format!("{arguments:?} restores {state:?}, and the cluster had {sample:?}")
         })
     }
+}
+
+/// The last of these revisions before the first one whose request a client has sent after `time`.
+fn last_sent_before(
+    nemesis: &Nemesis,
+    time: DateTime<Utc>,
+    revisions: &RangeInclusive<i64>,
+) -> i64 {
+    let moment = Instant::now() - (Utc::now() - time).to_std().unwrap_or_default();
+    let history = nemesis.history.lock();
+    let later = history.operations.iter().filter(|operation| operation.sent > moment);
+    let writes = later.flat_map(|operation| &operation.response).filter(|it| it.has_written);
+    let own = writes.map(|response| response.revision).filter(|it| revisions.contains(it));
+    own.min().map_or(*revisions.end(), |first| first - 1)
 }

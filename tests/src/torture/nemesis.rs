@@ -214,15 +214,26 @@ impl Nemesis {
         &self,
         property: Property,
         condition: &str,
+        poll: impl FnMut() -> Option<T>,
+    ) -> Result<T, Violation> {
+        self.wait_within(TIMEOUT, property, condition, poll)
+    }
+
+    /// As [`Nemesis::wait`], with another time limit.
+    pub(super) fn wait_within<T>(
+        &self,
+        limit: Duration,
+        property: Property,
+        condition: &str,
         mut poll: impl FnMut() -> Option<T>,
     ) -> Result<T, Violation> {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + limit;
         loop {
             self.check_all_but(&[])?;
             if let Some(found) = poll() {
                 return Ok(found);
             }
-            let evidence = || format!("waited {TIMEOUT:?} for {condition}");
+            let evidence = || format!("waited {limit:?} for {condition}");
             property.require(Instant::now() < deadline, evidence)?;
             sleep(poll_interval());
         }

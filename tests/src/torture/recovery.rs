@@ -3,6 +3,7 @@
 //! Unlike an operator's other acts, these take back writes that clients have seen. The clients run throughout.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -55,8 +56,8 @@ struct Survivor {
 struct Choice {
     host: usize,
     remedy: Remedy,
-    /// The copy has at least this revision.
-    revision: i64,
+    /// The last revision of the copy is one of these.
+    revisions: RangeInclusive<i64>,
     /// Up to here, it has no entry that the cluster has overwritten.
     committed: i64,
 }
@@ -131,14 +132,14 @@ impl Recovery<'_> {
         self.nemesis.stop(&[leader], Signal::TERM, Duration::ZERO);
         self.nemesis.stop(&self.nemesis.others(leader), Signal::TERM, Duration::ZERO);
         self.backup.iter_mut().for_each(|backup| backup.end_outage());
-        let (arguments, revision) = match (snapshot, &mut self.backup) {
-            (Some(Snapshot { path, revision }), _) => (path, revision),
+        let (arguments, revisions) = match (snapshot, &mut self.backup) {
+            (Some(Snapshot { path, revision }), _) => (path, revision..=i64::MAX),
             (None, backup) => {
                 backup.as_mut().expect("there is a copy").draw_target(self.nemesis)?
             }
         };
         let remedy = Remedy::Restore(arguments);
-        Ok(Choice { host: self.target, remedy, revision, committed: i64::MAX })
+        Ok(Choice { host: self.target, remedy, revisions, committed: i64::MAX })
     }
 
     fn save_snapshot(&self) -> Result<Snapshot, Violation> {
@@ -180,23 +181,19 @@ impl Recovery<'_> {
         let mut choices = Vec::new();
         for &Survivor { member: host, revision: applied } in survivors {
             let copies = [vec![members[host].data_dir.display().to_string()], shared.clone()];
-            let Advice { revision, remedy } = self.etcdutl(host).compare(&copies.concat())?;
-            let committed = if remedy == Remedy::Force { applied } else { i64::MAX };
-            choices.push(Choice { host, remedy, revision, committed });
+            let advice = self.etcdutl(host).compare(&copies.concat())?;
+            choices.push(Choice::advised(host, advice, applied));
         }
-        let best = match choices.into_iter().max_by_key(|choice| choice.revision) {
+        let best = match choices.into_iter().max_by_key(|choice| *choice.revisions.start()) {
             Some(best) => best,
-            None => {
-                let Advice { revision, remedy } = self.etcdutl(self.target).compare(&shared)?;
-                Choice { host: self.target, remedy, revision, committed: i64::MAX }
-            }
+            None => Choice::advised(self.target, self.etcdutl(self.target).compare(&shared)?, 0),
         };
         snapshot.map_or(Ok(()), |snapshot| best.require(snapshot.revision))?;
         Ok(best)
     }
 
     fn force(&mut self, choice: &Choice) -> Result<Recovered, Violation> {
-        let recovered = self.etcdutl(choice.host).force(choice.revision)?;
+        let recovered = self.etcdutl(choice.host).force(*choice.revisions.start())?;
         if recovered.kept < self.highest_seen() {
             Rare::ForcedWhileBehind.reach();
         }
@@ -231,9 +228,8 @@ impl Recovery<'_> {
 
     /// Tells the checkers of the recovery, and starts the first member of the new cluster.
     fn start_first(&mut self, choice: &Choice, recovered: Recovered) -> Result<(), Violation> {
-        Property::Restorable.require(recovered.kept >= choice.revision, || {
-            format!("{recovered:?} lacks revision {} of {:?}", choice.revision, choice.remedy)
-        })?;
+        let evidence = || format!("{choice:?} has given {recovered:?}");
+        Property::Restorable.require(choice.revisions.contains(&recovered.kept), evidence)?;
         recovered.check_revisions(self.highest_seen())?;
         if recovered.is_bumped() {
             let mut history = self.nemesis.history.lock();
@@ -298,10 +294,17 @@ impl Recovery<'_> {
 }
 
 impl Choice {
+    /// `applied` is what the host's member is known to have applied.
+    fn advised(host: usize, Advice { revision, remedy }: Advice, applied: i64) -> Choice {
+        let committed = if remedy == Remedy::Force { applied } else { i64::MAX };
+        // An upload of a lost member may still arrive.
+        Choice { host, remedy, revisions: revision..=i64::MAX, committed }
+    }
+
     /// Checks that the copy is no worse than one which had this revision.
     fn require(&self, revision: i64) -> Result<(), Violation> {
         let evidence = || format!("{self:?} is advised, and another copy had revision {revision}");
-        Property::Restorable.require(self.revision >= revision, evidence)
+        Property::Restorable.require(*self.revisions.start() >= revision, evidence)
     }
 }
 
