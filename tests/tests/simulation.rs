@@ -91,6 +91,14 @@ fn planted_defects_of_reads_and_writes_are_found() {
 }
 
 #[test]
+fn planted_defects_of_syncs_are_found() {
+    check_defect(
+        "lost-sync",
+        &["Recovery", "LeaseLifetime", "ResponseMatchesHistory", "WatchOrder"],
+    );
+}
+
+#[test]
 fn planted_defects_of_watches_are_found() {
     check_defect("skipped-event", &["WatchOrder", "WatchProgress"]);
     check_defect("duplicate-event", &["WatchOrder"]);

@@ -27,6 +27,7 @@ static struct sockaddr_in address_of(uint32_t ip, uint16_t port) {
 
 [[noreturn]] static void echo(void) {
     int listener = socket(AF_INET, SOCK_STREAM, 0);
+    REQUIRE(listener >= 0);
     struct sockaddr_in address = address_of(HOST_1, PORT);
     REQUIRE(bind(listener, (struct sockaddr *)&address, sizeof address) == 0);
     REQUIRE(listen(listener, 1) == 0);
@@ -42,6 +43,7 @@ static struct sockaddr_in address_of(uint32_t ip, uint16_t port) {
 
 static int connect_to(uint32_t ip, uint16_t port) {
     int connection = socket(AF_INET, SOCK_STREAM, 0);
+    REQUIRE(connection >= 0);
     struct sockaddr_in address = address_of(ip, port);
     if (connect(connection, (struct sockaddr *)&address, sizeof address) == 0) return connection;
     REQUIRE(errno == ECONNREFUSED);
@@ -130,7 +132,7 @@ static void latency_is_measured_by_a_clock_that_drifts(int connection) {
 }
 
 static void a_killed_process_closes_its_sockets(int connection) {
-    int status;
+    int status = 0;
     REQUIRE(kill(echoer, SIGKILL) == 0 && waitpid(echoer, &status, 0) == echoer);
     REQUIRE(WTERMSIG(status) == SIGKILL);
     REQUIRE(read(connection, &status, 1) == 0);

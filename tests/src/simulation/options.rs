@@ -43,7 +43,7 @@ pub(super) struct Scenario {
     /// The kinds of faults, separated by commas; the seed draws some by default.
     #[arg(long, value_delimiter = ',')]
     pub(super) faults: Vec<Fault>,
-    /// Plants a defect in the clients' calls, which the run should find.
+    /// Plants a defect in the clients' calls or the members' syncs, which the run should find.
     #[arg(long)]
     pub(super) defect: Option<Defect>,
     /// Stalls no thread inside the server's own code. That saves disassembling each new build.

@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
 use super::options::Scenario;
-use crate::torture::{Fault, Plan, Workload};
+use crate::torture::{Defect, Fault, Plan, Workload};
 
 const MEMBERS: [usize; 8] = [1, 3, 3, 3, 3, 3, 3, 5];
 /// With few entries between snapshots, a short absence is enough for an install. With many, members catch up from the log.
@@ -55,6 +55,9 @@ pub(super) fn draw(scenario: &Scenario, workload: &Workload, random: &mut StdRng
         restores: if has_backup { random.random_range(1..=3) } else { 0 },
         defect: scenario.defect,
     };
+    if scenario.defect == Some(Defect::LostSync) {
+        plan.flags.push("--unsafe-no-fsync".to_owned());
+    }
     let mut kinds = draw_kinds(scenario, &plan, random);
     for _ in 0..scenario.seconds * 1000 / SHORTEST_ROUND_MS {
         kinds.shuffle(random);

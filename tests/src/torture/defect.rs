@@ -23,7 +23,7 @@ pub enum Defect {
     EarlyExpiry,
     /// Locks are granted without waiting for their holder.
     SharedLock,
-    /// A preloaded library skips `fdatasync`.
+    /// A preloaded library skips `fdatasync`. In the simulation, the members skip their syncs themselves.
     LostSync,
     /// A killed member is restarted with `--force-new-cluster`, so its own vote elects it.
     UnsafeVote,
