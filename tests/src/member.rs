@@ -157,7 +157,6 @@ impl Member {
     #[track_caller]
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "{} runs already", self.name);
-        self.login.log_out();
         let mut options = OpenOptions::new();
         let file = options.create(true).append(true).open(&self.log_file).expect("a log file");
         self.process = Some(Process::start(&self.name, &self.command(), file));

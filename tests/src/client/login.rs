@@ -81,18 +81,12 @@ impl Login {
         token.clone()
     }
 
-    /// Makes the next call log in again. A restored member would not refuse an old token at once: it waits for the
-    /// token's index in its shorter log, for longer than clients do.
-    pub(crate) fn log_out(&self) {
-        self.forget_if(|_| true);
-    }
-
-    /// Does nothing during a login, which replaces the token anyway.
-    fn forget_if(&self, is_invalid: impl FnOnce(&str) -> bool) {
+    /// Another call may have replaced the token already, or be logging in.
+    fn forget(&self, used: &str) {
         if let Credentials::Password(session) = &self.0
             && let Ok(mut token) = session.token.try_lock()
         {
-            token.take_if(|token| is_invalid(token));
+            token.take_if(|token| token.as_str() == used);
         }
     }
 }
@@ -115,12 +109,11 @@ impl Service<http::Request<Body>> for LoginChannel {
             }
             poll_fn(|context| channel.poll_ready(context)).await?;
             let response = channel.call(request).await;
-            // A connection breaks when its member stops, which loses its tokens.
+            // A restored member does not refuse a token at once: it waits for the token's index in its shorter log.
             if let Some(token) = token
                 && response.as_ref().ok().is_none_or(is_unauthenticated)
             {
-                // Another call may have replaced it already.
-                login.forget_if(|current| current == token);
+                login.forget(&token);
             }
             response
         })
