@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Each night runs the full tier, and beside it one turn of the longer checks.
+        # Each night runs the full tier, and beside it an hour of the simulation and one turn of the longer checks.
         command: ${{ fromJSON(github.event_name == 'schedule' && '[".ci/run --full", "cargo xtask nightly"]' || '[".ci/run"]') }}
     container:
       # The tests mount file systems and make namespaces.
@@ -39,6 +39,14 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # The simulation's library is C23, which Debian 12's GCC cannot compile.
+      - name: Install GCC 16
+        run: |
+          micromamba create --yes --quiet --prefix /opt/gcc --channel conda-forge gcc_impl_linux-64=16 gxx_impl_linux-64=16
+          for name in cc gcc c++ g++; do
+            printf '#!/bin/sh\nexec /opt/gcc/bin/x86_64-conda-linux-gnu-%s --sysroot=/ "$@"\n' "$name" >"/usr/local/bin/$name"
+            chmod +x "/usr/local/bin/$name"
+          done
       - uses: actions/cache@v4
         with:
           path: |
@@ -55,5 +63,8 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: logs-${{ strategy.job-index }}
-          path: target/nightly/*.log
+          path: |
+            target/nightly/*.log
+            target/simulation/*/output
+            target/simulation/*/cluster/*.log
           if-no-files-found: ignore

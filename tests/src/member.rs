@@ -2,14 +2,14 @@
 
 use crate::process::{Process, Signal, command_without_etcd_env, server_program};
 use crate::wait::eventually;
-use crate::{Client, Failure};
+use crate::{Client, Failure, Login};
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 /// A member logs this line after it has published itself through raft.
-const READY_LINE: &str = "ready to serve client requests";
+pub(crate) const READY_LINE: &str = "ready to serve client requests";
 
 /// Where a member's process runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,8 +40,8 @@ pub struct Member {
     pub environment: Vec<(String, String)>,
     /// The id of the user and the group that run the program, if root starts it in this network namespace.
     pub user: Option<u32>,
-    /// The token that each [`Member::client`] sends.
-    pub token: Option<String>,
+    /// The credentials of each [`Member::client`].
+    pub login: Login,
     namespace: NetworkNamespace,
     log_file: PathBuf,
     process: Option<Process>,
@@ -60,7 +60,7 @@ impl Member {
             arguments: Vec::new(),
             environment: Vec::new(),
             user: None,
-            token: None,
+            login: Login::default(),
             namespace,
             log_file: home.join(format!("{name}.log")),
             process: None,
@@ -83,6 +83,13 @@ impl Member {
             format!("--initial-advertise-peer-urls={}", member.peer_url),
             format!("--initial-cluster=alone={}", member.peer_url),
         ];
+        member
+    }
+
+    /// Another member on this one's host, with its environment. It is not started and has no arguments yet.
+    pub fn beside(&self, name: &str, home: &Path) -> Member {
+        let mut member = Member::new(name, home, self.namespace.clone());
+        member.environment.clone_from(&self.environment);
         member
     }
 
@@ -115,7 +122,13 @@ impl Member {
     }
 
     fn command(&self) -> Command {
-        let program = self.program.clone().unwrap_or_else(server_program);
+        let mut command = self.command_of(self.program.clone().unwrap_or_else(server_program));
+        command.args(&self.arguments);
+        command
+    }
+
+    /// A program on the member's host, with its user and its variables.
+    pub(crate) fn command_of(&self, program: PathBuf) -> Command {
         let mut command = match (&self.namespace, self.user) {
             (NetworkNamespace::Current, None) => command_without_etcd_env(program),
             (NetworkNamespace::Current, Some(id)) => {
@@ -133,7 +146,6 @@ impl Member {
             }
         };
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
-        command.args(&self.arguments);
         command
     }
 
@@ -232,11 +244,7 @@ impl Member {
 
     /// Creates a client of the member, without TLS.
     pub fn client(&self) -> Client {
-        let client = Client::new(&self.client_url);
-        match &self.token {
-            Some(token) => client.with_token(token.clone()),
-            None => client,
-        }
+        Client::new(&self.client_url).with_login(self.login.clone())
     }
 
     /// The member's id.

@@ -4,7 +4,7 @@ use crate::wait::PATIENCE;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, PipeWriter, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -12,6 +12,9 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
+
+/// Tells the simulation's library on which host a process runs.
+pub(crate) const SIMULATION_HOST: &str = "SIMULATION_HOST";
 
 /// How many of a log's last lines are shown when a test fails.
 const SHOWN_LINES: usize = 40;
@@ -60,6 +63,11 @@ pub fn server_is_ours() -> bool {
     })
 }
 
+/// Whether this process runs under the simulation's library, as do all that it starts.
+pub(crate) fn is_simulated() -> bool {
+    std::env::var_os(SIMULATION_HOST).is_some()
+}
+
 /// A running process whose standard error is read line by line. Killed when dropped.
 pub struct Process {
     name: String,
@@ -87,13 +95,28 @@ impl Process {
     ///
     /// When the program cannot be started.
     pub fn start(name: &str, command: &Command, log_file: File) -> Process {
-        let mut child = kill_on_parent_exit(command)
+        Process::start_with(name, command, log_file, |_| Stdio::null())
+    }
+
+    /// Like [`Process::start`], but the log also has the standard output.
+    pub(crate) fn start_with_stdout(name: &str, command: &Command, log_file: File) -> Process {
+        let share = |log: &PipeWriter| log.try_clone().expect("a descriptor").into();
+        Process::start_with(name, command, log_file, share)
+    }
+
+    fn start_with(
+        name: &str,
+        command: &Command,
+        log_file: File,
+        stdout: fn(&PipeWriter) -> Stdio,
+    ) -> Process {
+        let (stderr, writer) = std::io::pipe().expect("a pipe");
+        let child = kill_on_parent_exit(command)
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
+            .stdout(stdout(&writer))
+            .stderr(writer)
             .spawn()
             .unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        let stderr = child.stderr.take().expect("the stream is piped");
         let log = Arc::new(Log::default());
         let ours = Arc::clone(&log);
         std::thread::spawn(move || ours.read(BufReader::new(stderr), log_file));
@@ -324,9 +347,13 @@ pub fn command_without_etcd_env(program: impl AsRef<OsStr>) -> Command {
 /// Wraps a command so that the kernel kills it when the starting thread exits. A test that is
 /// killed then leaves no server behind.
 pub fn kill_on_parent_exit(command: &Command) -> Command {
-    let mut wrapped = Command::new("setpriv");
-    wrapped.args(["--pdeathsig", "KILL", "--"]);
-    wrapped.arg(command.get_program()).args(command.get_args());
+    // The simulation's library sees to that itself.
+    let mut wrapped = Command::new(command.get_program());
+    if !is_simulated() {
+        wrapped = Command::new("setpriv");
+        wrapped.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program());
+    }
+    wrapped.args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => wrapped.env(name, value),

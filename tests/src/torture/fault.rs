@@ -39,12 +39,20 @@ pub enum Fault {
     PowerCut,
     /// A power cut for all members.
     PowerCutAll,
+    /// Several power cuts, also while it starts or catches up. Only in the simulation.
+    RepeatedPowerCut,
+    /// Some of its reads, writes or syncs fail, and a power cut follows. Only in the simulation.
+    FlakyDisk,
+    /// One of its files gets a flipped bit or a bad sector, is truncated or removed, or loses writes. Only in the simulation.
+    DamagedFile,
     /// The leader transfers leadership.
     MoveLeader,
     /// The member is removed, and a new one without data is added.
     ReplaceMember,
     /// The member is down until the others have purged the entries that it needs.
     Snapshot,
+    /// It is cut off for as long, so that it installs a Raft snapshot while its clients and watchers stay. Only in the simulation.
+    SnapshotWhileServing,
     /// A voter is killed, and `etcdctl member replace` puts a new one in its place.
     ReplaceDead,
     /// Its data are deleted, and it starts with state `existing` and all members listed.
@@ -65,23 +73,59 @@ pub enum Fault {
     RestoreOthers,
     /// It starts with `--force-new-cluster`. The others return, and are then wiped and added again.
     ForceNewCluster,
+    /// A majority loses its disks. The cluster is forced or restored from the copy that `etcdutl compare` advises.
+    LostQuorum,
+    /// All members lose their disks. The cluster is restored from its backup, or from a snapshot.
+    LostDisks,
+    /// The cluster is stopped, and restored to an earlier moment of its backup, or from a snapshot.
+    Rollback,
 }
 
 impl Fault {
     /// Whether an operator causes it. etcd does not survive all of these.
     pub fn is_operator_act(self) -> bool {
-        (Fault::Wipe..=Fault::ForceNewCluster).contains(&self)
+        (Fault::Wipe..=Fault::Rollback).contains(&self)
+    }
+
+    /// Whether the operator recovers from it with a copy that may lack acknowledged writes.
+    pub fn is_recovery(self) -> bool {
+        (Fault::LostQuorum..=Fault::Rollback).contains(&self)
+    }
+
+    /// Whether it hits the disk of a member.
+    pub(crate) fn is_of_disk(self) -> bool {
+        (Fault::FullDisk..=Fault::DamagedFile).contains(&self)
+    }
+
+    /// Whether it needs a simulated disk or network.
+    pub fn is_only_simulated(self) -> bool {
+        self == Fault::SnapshotWhileServing
+            || (Fault::RepeatedPowerCut..=Fault::DamagedFile).contains(&self)
+    }
+
+    /// Whether it can happen and heal in a cluster of this many voters and read replicas, in a run with this many restores.
+    pub(crate) fn is_possible(self, members: usize, replicas: usize, restores: usize) -> bool {
+        // These have no bump, so the backup may keep a revision that the cluster then gives to another write.
+        let spoils_backup =
+            matches!(self, Fault::RestoreOthers | Fault::ForceNewCluster) && restores > 0;
+        self.min_members() <= members
+            && (replicas == 0 || !self.is_operator_act())
+            && !spoils_backup
     }
 
     /// The size of the smallest cluster in which it can happen and heal.
-    pub(super) fn min_members(self) -> usize {
+    fn min_members(self) -> usize {
         match self {
-            Fault::ForceNewCluster => 1,
+            Fault::ForceNewCluster | Fault::LostDisks | Fault::Rollback => 1,
             Fault::Partition
             | Fault::OneWayPartition
             | Fault::MoveLeader
+            | Fault::LostQuorum
             | Fault::ReplaceMember => 2,
-            Fault::PartialPartition | Fault::Snapshot | Fault::ReplaceDead => 3,
+            Fault::PartialPartition
+            | Fault::Snapshot
+            | Fault::SnapshotWhileServing
+            | Fault::ReplaceDead => 3,
             _ if self.needs_proxies() => 2,
             _ if self.is_operator_act() => 3,
             _ => 1,

@@ -8,28 +8,36 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::defect::Defect;
+use super::disk::Disk;
 use super::fault::Fault;
 use super::history::{History, SharedHistory};
-use super::preload::{self, WallClock};
+use super::machines::{Link, Machines};
+use super::plan::Plan;
 use super::violation::{Property, Violation};
-use crate::network_faults::peer_proxies::{PeerProxies, Traffic};
-use crate::{Cluster, ClusterConfig, Etcdctl, Member, Signal, VolatileDisk, growth};
+use crate::network_faults::peer_proxies::Traffic;
+use crate::process::is_simulated;
+use crate::{Cluster, Etcdctl, Member, Signal, growth};
 
 /// Far longer than a recovery takes on a busy machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Polls would take much of the processor's time in the simulation, where waiting is free.
+const SIMULATED_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Clients that pace themselves work at full speed around the beginning and the end of a fault.
+const BURST_BEFORE: Duration = Duration::from_millis(100);
+const BURST_AFTER: Duration = Duration::from_millis(300);
+/// They also do so in the first part of a recovery, in which members catch up.
+const BURST_IN_RECOVERY: Duration = Duration::from_secs(2);
 const RESTART_INTERVAL: Duration = Duration::from_millis(100);
 const LOST_BYTES: Duration = Duration::from_millis(100);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 /// A cluster with everything that it takes to disturb it.
-pub(super) struct Nemesis {
+pub(crate) struct Nemesis {
     // Dropped before the cluster, whose directory has their mount points.
-    disks: Vec<VolatileDisk>,
-    proxies: Option<PeerProxies>,
-    clocks: Vec<WallClock>,
-    snapshot_count: u32,
-    defect: Option<Defect>,
+    pub(super) disks: Vec<Box<dyn Disk>>,
+    pub(super) machines: Box<dyn Machines>,
+    pub(super) plan: Plan,
     /// The program that takes turns with the server under test.
     pub(super) earlier_release: Option<PathBuf>,
     pub(super) cluster: Cluster,
@@ -37,36 +45,18 @@ pub(super) struct Nemesis {
 }
 
 impl Nemesis {
-    /// Prepares a cluster for these faults. No member runs yet.
-    pub(super) fn new(
-        members: usize,
-        snapshot_count: u32,
-        faults: &[Fault],
-        defect: Option<Defect>,
+    /// Takes a cluster of which no member runs yet, with one disk for each member.
+    pub(crate) fn new(
+        plan: Plan,
+        mut cluster: Cluster,
+        machines: Box<dyn Machines>,
+        disks: Vec<Box<dyn Disk>>,
     ) -> Nemesis {
-        let config = ClusterConfig::namespaces()
-            .default_timeouts()
-            .size(members)
-            .flag(&format!("--snapshot-count={snapshot_count}"))
-            .flag(&format!("--snapshot-catchup-entries={}", snapshot_count / 10))
-            .flag("--watch-progress-notify-interval=200ms");
-        let mut cluster = Cluster::prepare(&config);
-        let needs_proxies = faults.iter().any(|fault| fault.needs_proxies());
-        let proxies = needs_proxies.then(|| PeerProxies::start(&mut cluster));
-        let clocks = preload::install(&mut cluster, defect);
-        let home = cluster.home.path();
-        let disks = cluster.members.iter_mut().map(|member| VolatileDisk::under(member, home));
-        let disks = disks.collect();
-        Nemesis {
-            disks,
-            proxies,
-            clocks,
-            snapshot_count,
-            defect,
-            earlier_release: None,
-            cluster,
-            history: SharedHistory::default(),
+        for replica in &mut cluster.members[plan.members..] {
+            replica.set_flag("--read-replica", "true");
         }
+        let history = SharedHistory::default();
+        Nemesis { disks, machines, plan, earlier_release: None, cluster, history }
     }
 
     /// Lets a fault hit `target` for `duration`, and waits until the cluster has recovered.
@@ -87,7 +77,7 @@ impl Nemesis {
             Fault::StopAll => self.stop(&self.all(), Signal::TERM, Duration::ZERO),
             Fault::Pause => {
                 self.cluster.members[target].process().signal(Signal::STOP);
-                sleep(duration);
+                self.hold(duration);
                 self.cluster.members[target].process().signal(Signal::CONT);
             }
             Fault::RollingRestart => {
@@ -101,9 +91,10 @@ impl Nemesis {
                 }
             }
             Fault::ClockJump => {
-                self.clocks[target].set_offset(random.random_range(-DAY_SECONDS..DAY_SECONDS));
-                sleep(duration);
-                self.clocks[target].set_offset(0);
+                let offset = random.random_range(-DAY_SECONDS..DAY_SECONDS);
+                self.machines.set_clock_offset(target, offset);
+                self.hold(duration);
+                self.machines.set_clock_offset(target, 0);
             }
             Fault::Partition => self.partition(&[inbound, outbound].concat(), duration),
             Fault::OneWayPartition => self.partition(&inbound, duration),
@@ -111,14 +102,6 @@ impl Nemesis {
             Fault::Unreachable => self.disturb(target, Traffic::Held, duration),
             Fault::LostBytes => self.disturb(target, Traffic::DroppedBothWays, LOST_BYTES),
             Fault::Delay => self.disturb(target, Traffic::Delayed, duration),
-            Fault::FullDisk => {
-                self.disks[target].fill_for(duration);
-                self.restart_if_failed(target);
-            }
-            Fault::StalledDisk => self.disks[target].freeze_for(duration),
-            Fault::FailedDisk => self.fail_disk(target, duration),
-            Fault::PowerCut => self.cut_power(&[target], duration),
-            Fault::PowerCutAll => self.cut_power(&self.all(), Duration::ZERO),
             Fault::MoveLeader => self.move_leader()?,
             Fault::ReplaceDead if !growth::is_replica(&self.cluster.members[target]) => {
                 self.replace_dead(target)?
@@ -126,11 +109,18 @@ impl Nemesis {
             Fault::ReplaceMember | Fault::ReplaceDead => self.replace(target)?,
             Fault::Snapshot => {
                 self.stop(&[target], Signal::KILL, Duration::ZERO);
-                self.wait_for_revisions(i64::from(self.snapshot_count) * 2)?;
+                self.wait_for_revisions(i64::from(self.plan.snapshot_count) * 2)?;
             }
-            _ => unreachable!("{fault:?} is an operator's act"),
+            Fault::SnapshotWhileServing => {
+                let links = [inbound, outbound].concat();
+                // On a silent link, the leader would keep the entries that it is sending for many seconds.
+                self.set_links(&links, Link::Refused);
+                self.wait_for_revisions(i64::from(self.plan.snapshot_count) * 2)?;
+                self.set_links(&links, Link::Open);
+            }
+            _ => unreachable!("{fault:?} hits a disk, or is an operator's act"),
         }
-        if self.defect == Some(Defect::UnsafeVote) {
+        if self.plan.defect == Some(Defect::UnsafeVote) {
             self.cluster.members[target].set_flag("--force-new-cluster", "true");
         }
         self.recover()
@@ -161,7 +151,10 @@ impl Nemesis {
         let last = self.history.lock().events.last();
         // The time limit is for each write, so it does not depend on the machine's speed.
         for revision in last..=last + count {
-            let is_past = || (self.history.lock().events.last() > revision).then_some(());
+            let is_past = || {
+                self.hurry();
+                (self.history.lock().events.last() > revision).then_some(())
+            };
             self.wait(Property::Recovery, "a write", is_past)?;
         }
         Ok(())
@@ -184,6 +177,9 @@ impl Nemesis {
             while !has_written(&self.history.lock()) {
                 let evidence = || format!("waited {TIMEOUT:?} for a write through m{}", member + 1);
                 Property::Recovery.require(Instant::now() < deadline, evidence)?;
+                if start.elapsed() < BURST_IN_RECOVERY {
+                    self.hurry();
+                }
                 self.supervise(supervised)?;
             }
         }
@@ -193,7 +189,7 @@ impl Nemesis {
     /// One round of a supervisor: starts those of `members` that do not run, and pauses.
     pub(super) fn supervise(&mut self, members: &[usize]) -> Result<(), Violation> {
         members.iter().for_each(|&at| self.cluster.members[at].keep_running());
-        sleep(if members.is_empty() { POLL_INTERVAL } else { RESTART_INTERVAL });
+        sleep(if members.is_empty() { poll_interval() } else { RESTART_INTERVAL });
         self.check_all_but(members)
     }
 
@@ -218,22 +214,33 @@ impl Nemesis {
         &self,
         property: Property,
         condition: &str,
+        poll: impl FnMut() -> Option<T>,
+    ) -> Result<T, Violation> {
+        self.wait_within(TIMEOUT, property, condition, poll)
+    }
+
+    /// As [`Nemesis::wait`], with another time limit.
+    pub(super) fn wait_within<T>(
+        &self,
+        limit: Duration,
+        property: Property,
+        condition: &str,
         mut poll: impl FnMut() -> Option<T>,
     ) -> Result<T, Violation> {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + limit;
         loop {
             self.check_all_but(&[])?;
             if let Some(found) = poll() {
                 return Ok(found);
             }
-            let evidence = || format!("waited {TIMEOUT:?} for {condition}");
+            let evidence = || format!("waited {limit:?} for {condition}");
             property.require(Instant::now() < deadline, evidence)?;
-            sleep(POLL_INTERVAL);
+            sleep(poll_interval());
         }
     }
 
     /// Fails if a client has found a violation, or a member without a supervisor has exited.
-    fn check_all_but(&self, supervised: &[usize]) -> Result<(), Violation> {
+    pub(super) fn check_all_but(&self, supervised: &[usize]) -> Result<(), Violation> {
         self.history.check()?;
         self.cluster.members.iter().enumerate().try_for_each(|(at, member)| {
             let has_exited = member.is_started() && member.process().has_exited();
@@ -243,54 +250,48 @@ impl Nemesis {
         })
     }
 
-    fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
+    /// Signals the members, waits for their exits, and leaves them down for `downtime`.
+    pub(super) fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
         members.iter().for_each(|&at| self.cluster.members[at].process().signal(signal));
         for &at in members {
             self.cluster.members[at].take_process().wait_for_exit();
         }
-        sleep(downtime);
+        self.hold(downtime);
     }
 
-    /// A member may exit at a write that fails, as etcd does. Its supervisor restarts it.
-    fn restart_if_failed(&mut self, target: usize) {
-        let member = &self.cluster.members[target];
-        if member.client().put("disk", "").is_err() && member.process().has_exited() {
-            self.stop(&[target], Signal::KILL, Duration::ZERO);
-        }
+    /// Lets a fault last for `duration`.
+    pub(super) fn hold(&self, duration: Duration) {
+        let end = Instant::now() + duration;
+        self.history.pace.burst(end - BURST_BEFORE..end + BURST_AFTER);
+        sleep(duration);
+    }
+
+    /// Lets the clients work at full speed, so that the next fault meets requests in all their stages.
+    pub(super) fn lead_in(&self) {
+        self.hold(BURST_BEFORE);
+    }
+
+    /// Lets the clients work at full speed until the next poll.
+    fn hurry(&self) {
+        let now = Instant::now();
+        self.history.pace.burst(now..now + 2 * poll_interval());
     }
 
     /// Drops the packets on these links, each from one member to another.
     fn partition(&self, links: &[(usize, usize)], duration: Duration) {
-        let network = self.cluster.network.as_ref().expect("the members have namespaces");
-        links.iter().for_each(|&(from, to)| network.block(from, to));
-        sleep(duration);
-        links.iter().for_each(|&(from, to)| network.unblock(from, to));
+        self.set_links(links, Link::Cut);
+        self.hold(duration);
+        self.set_links(links, Link::Open);
+    }
+
+    pub(super) fn set_links(&self, links: &[(usize, usize)], link: Link) {
+        links.iter().for_each(|&(from, to)| self.machines.set_link(&self.cluster, from, to, link));
     }
 
     fn disturb(&self, target: usize, traffic: Traffic, duration: Duration) {
-        let proxies = self.proxies.as_ref().expect("the fault needs proxies");
-        proxies.set(target, traffic);
-        sleep(duration);
-        proxies.set(target, Traffic::Forwarded);
-    }
-
-    /// The member is paused for the moment: ext4 may report success for a sync during its shutdown.
-    fn fail_disk(&mut self, target: usize, duration: Duration) {
-        let process = self.cluster.members[target].process();
-        process.signal(Signal::STOP);
-        self.disks[target].freeze_for(Duration::ZERO);
-        self.disks[target].cut_power();
-        process.signal(Signal::CONT);
-        sleep(duration);
-        self.stop(&[target], Signal::KILL, Duration::ZERO);
-        self.disks[target].restore_power();
-    }
-
-    fn cut_power(&mut self, members: &[usize], downtime: Duration) {
-        self.stop(members, Signal::KILL, Duration::ZERO);
-        members.iter().for_each(|&at| self.disks[at].cut_power());
-        members.iter().for_each(|&at| self.disks[at].restore_power());
-        sleep(downtime);
+        self.machines.set_traffic(target, traffic);
+        self.hold(duration);
+        self.machines.set_traffic(target, Traffic::Forwarded);
     }
 
     fn move_leader(&self) -> Result<(), Violation> {
@@ -307,7 +308,8 @@ impl Nemesis {
         let (member, urls) = (&self.cluster.members[target], self.cluster.client_urls());
         let (name, url) = (&*member.name, member.advertised_peer_url());
         self.leader()?;
-        let mut command = Etcdctl::ours().with_default_timeouts().with_endpoints(&urls).spawn(&[
+        let etcdctl = Etcdctl::ours().with_default_timeouts().with_login(&member.login);
+        let mut command = etcdctl.with_endpoints(&urls).spawn(&[
             "member",
             "replace",
             name,
@@ -350,4 +352,8 @@ impl Nemesis {
         growth::set_joining_flags(&mut self.cluster, target);
         Ok(())
     }
+}
+
+fn poll_interval() -> Duration {
+    if is_simulated() { SIMULATED_POLL_INTERVAL } else { POLL_INTERVAL }
 }
