@@ -75,10 +75,12 @@ fn a_seed_repeats_its_trace() {
 fn a_failure_prints_the_command_that_repeats_it() {
     if server_is_ours() {
         let failed =
-            Run::of(&format!("--seed=3 --seconds=1 --defect=duplicate-event {WITHOUT_STALLS}"));
+            Run::of(&format!("--seed=5 --seconds=1 --defect=duplicate-event {WITHOUT_STALLS}"));
         assert!(!failed.has_passed, "{}", failed.output);
-        let repeated = Run::of(failed.after("cargo xtask simulate "));
-        assert_eq!(repeated.after("seed 3 has failed"), failed.after("seed 3 has failed"));
+        // Only xtask knows this flag. Here `ETCD_SERVER` has the same effect.
+        let repeated =
+            Run::of(failed.after("cargo xtask simulate ").trim_end_matches(" --release"));
+        assert_eq!(repeated.after("seed 5 has failed"), failed.after("seed 5 has failed"));
     }
 }
 

@@ -159,6 +159,9 @@ impl Launcher {
 
     /// Copies the files of a run out of memory, in place of those of an earlier run with its seed.
     fn keep(&self, home: &Path, seed: u64) -> Result<PathBuf> {
+        // Another launcher may have the same seed.
+        let lock = File::create(self.directory.join("kept.lock"))?;
+        lock.lock()?;
         let kept = self.directory.join(seed.to_string());
         if kept.exists() {
             fs::remove_dir_all(&kept)?;
