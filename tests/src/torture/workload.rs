@@ -179,7 +179,7 @@ impl Removal {
     /// In half of the runs the members cannot keep up, so that most faults and Raft snapshots meet a running compaction.
     fn draw(random: &mut StdRng) -> Removal {
         let (batch_limit, sleep_ms) =
-            if random.random() { (1..=4, 11..=100) } else { (10..=1000, 1..=10) };
+            if random.random() { (1..=2, 30..=300) } else { (10..=1000, 1..=10) };
         Removal {
             batch_limit: log_uniform(random, batch_limit),
             sleep_ms: log_uniform(random, sleep_ms),
