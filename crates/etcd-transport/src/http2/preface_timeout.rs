@@ -1,8 +1,9 @@
 //! A time limit for the first bytes of a connection.
 
 use std::io;
+use std::ops::Range;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, ReadBuf};
@@ -15,12 +16,17 @@ use crate::socket::read_adapter::{PollRead, ReadAdapter};
 ///
 /// The HTTP library's header timeout and its pings start only once it knows the protocol. Without this
 /// limit a silent client would hold its connection for ever.
+///
+/// It also holds the first bytes back until then. The library takes a part of the preface of HTTP/2 for a
+/// malformed request of HTTP/1.
 pub(crate) struct PrefaceTimeout<P> {
     /// Counts the connection until the stream is dropped, also after an upgrade.
     _permit: P,
+    /// `None` once the protocol is known.
     limit: Option<Pin<Box<Sleep>>>,
-    /// How many bytes of the preface have been read.
-    matched: usize,
+    first: [u8; PREFACE.len()],
+    /// The part of `first` that was read, and is not passed on yet.
+    held: Range<usize>,
 }
 
 impl<P> PrefaceTimeout<P> {
@@ -30,22 +36,31 @@ impl<P> PrefaceTimeout<P> {
         permit: P,
     ) -> ReadAdapter<S, PrefaceTimeout<P>> {
         let limit = Some(Box::pin(sleep(limit)));
-        ReadAdapter::new(stream, PrefaceTimeout { _permit: permit, limit, matched: 0 })
+        let first = [0; PREFACE.len()];
+        ReadAdapter::new(stream, PrefaceTimeout { _permit: permit, limit, first, held: 0..0 })
     }
 
     /// The protocol is known at the first byte that differs from the preface, or at the preface's end.
-    fn match_preface(&mut self, read: &[u8]) {
-        for byte in read {
-            if PREFACE.get(self.matched) == Some(byte) {
-                self.matched += 1;
-            } else {
-                self.matched = PREFACE.len();
+    fn poll_protocol<S: AsyncRead + Unpin>(
+        &mut self,
+        stream: &mut S,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        while let Some(limit) = &mut self.limit {
+            let mut rest = ReadBuf::new(&mut self.first[self.held.end..]);
+            if Pin::new(&mut *stream).poll_read(cx, &mut rest)?.is_pending() {
+                ready!(limit.as_mut().poll(cx));
+                let reason = "the client sent no HTTP request in time";
+                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, reason)));
             }
-            if self.matched == PREFACE.len() {
+            let has_ended = rest.filled().is_empty();
+            self.held.end += rest.filled().len();
+            let read = &self.first[..self.held.end];
+            if has_ended || read == PREFACE || !PREFACE.starts_with(read) {
                 self.limit = None;
-                return;
             }
         }
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -56,23 +71,14 @@ impl<P> PollRead for PrefaceTimeout<P> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Some(limit) = &mut self.limit else {
+        ready!(self.poll_protocol(stream, cx))?;
+        if self.held.is_empty() {
             return Pin::new(stream).poll_read(cx, buffer);
-        };
-        let before = buffer.filled().len();
-        match Pin::new(stream).poll_read(cx, buffer) {
-            Poll::Pending => limit.as_mut().poll(cx).map(|()| {
-                Err(io::Error::new(
-                    io::ErrorKind::TimedOut,
-                    "the client sent no HTTP request in time",
-                ))
-            }),
-            Poll::Ready(Ok(())) => {
-                self.match_preface(&buffer.filled()[before..]);
-                Poll::Ready(Ok(()))
-            }
-            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
         }
+        let length = self.held.len().min(buffer.remaining());
+        buffer.put_slice(&self.first[self.held.start..][..length]);
+        self.held.start += length;
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -104,6 +110,23 @@ mod tests {
     async fn a_client_may_be_silent_after_the_preface() {
         assert_eq!(read_after(b"GET").await.expect("still open"), 4);
         assert_eq!(read_after(PREFACE).await.expect("still open"), 4);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_preface_that_arrives_in_two_parts_is_read_whole() {
+        for split in 1..PREFACE.len() {
+            let (mut client, server) = duplex(64);
+            let mut server = PrefaceTimeout::new(server, LIMIT, ());
+            let send = async {
+                client.write_all(&PREFACE[..split]).await?;
+                sleep(LIMIT / 2).await;
+                client.write_all(&PREFACE[split..]).await
+            };
+            let mut buffer = [0; 64];
+            let (read, sent) = tokio::join!(server.read(&mut buffer), send);
+            sent.expect("a write");
+            assert_eq!(&buffer[..read.expect("a read")], PREFACE, "split after {split} bytes");
+        }
     }
 
     #[tokio::test(start_paused = true)]
