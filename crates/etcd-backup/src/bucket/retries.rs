@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use object_store::client::HttpError;
+use object_store::client::{HttpError, HttpErrorKind};
 use object_store::{Result, RetryError};
 use tokio::time::timeout;
 
@@ -77,7 +77,9 @@ fn error_status(error: &object_store::Error) -> Option<u16> {
 
 /// Whether a response has begun, and has not ended. The library wraps all failures before that in a `RetryError`.
 fn has_broken_off(error: &object_store::Error) -> bool {
-    cause::<HttpError>(error).is_some() && cause::<RetryError>(error).is_none()
+    // A whole response that cannot be decoded comes from another service, such as a proxy's login page.
+    let is_incomplete = |it: &HttpError| it.kind() != HttpErrorKind::Decode;
+    cause::<HttpError>(error).is_some_and(is_incomplete) && cause::<RetryError>(error).is_none()
 }
 
 fn cause<E: std::error::Error + 'static>(error: &object_store::Error) -> Option<&E> {
@@ -219,6 +221,13 @@ mod tests {
             let error = bucket.list_with_delimiter(None).await.unwrap_err();
             assert_eq!(Retries::new(|_| {}).may_pass(&error), may_pass, "{error}");
         }
+    }
+
+    #[test]
+    fn a_first_response_that_cannot_be_decoded_is_not_repeated() {
+        let source = HttpError::new(HttpErrorKind::Decode, std::fmt::Error);
+        let error = object_store::Error::Generic { store: "Azure", source: source.into() };
+        assert!(!Retries::new(|_| {}).may_pass(&error));
     }
 
     /// The seconds until the outcome, if the attempts take these seconds.
