@@ -4,10 +4,12 @@
 //!
 //! 1. [`Pipeline::admit`]: the rates, the deadline, the statistics, the guard of history, the quota, the check of the
 //!    request, and the span.
-//! 2. For a write, [`Admitted::book`]: kept values, memory, history and damaged values. Then [`Admitted::propose`].
+//! 2. For a write, [`Admitted::book`]: kept values, memory, history, the room again, and damaged values.
+//!    Then [`Admitted::propose`].
 //! 3. [`Admitted::responded`]: the statistics and the cost.
 
 mod needed_values;
+pub(crate) mod room;
 pub(crate) mod write;
 
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use etcd_spans::Step;
 use futures_util::future::Either;
 use tokio::time::Instant;
 
+use self::room::Stored;
 use self::write::{Booked, Write};
 use crate::admission::accounting::Admission;
 use crate::call::caller::Caller;
@@ -26,7 +29,6 @@ use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
 use crate::proposal::history_booking::BookedHistory;
-use crate::proposal::history_guard::ExcessHistory;
 use crate::{Error, Limits};
 
 /// What the steps ask of a request. No method has a default, so a new step compiles only once each request answers it.
@@ -38,10 +40,8 @@ pub(crate) trait Admissible<'c> {
     fn response_bound(&self, views: &Views, user: &str) -> Option<usize>;
     /// The path of the method, and what is logged of a slow request. `None` leaves the log to the routes.
     fn summary(&mut self) -> Option<(&'static str, RequestSummary<'c>)>;
-    /// A put that the history of its prefix forbids, and the bytes that its refusal costs the caller.
-    fn excess_history(&self, views: &Views) -> Option<(Box<ExcessHistory>, usize)>;
-    /// The bytes of the storage quota that the request needs.
-    fn quota_cost(&self) -> u64;
+    /// What the request needs room for.
+    fn stored(&self) -> Stored<'_>;
     /// Checks that the request is valid, and that this member serves it.
     fn check(&self, views: &Views, member_id: MemberId) -> Result<(), Error>;
     /// Begins the step of a traced request.
@@ -83,12 +83,9 @@ impl Pipeline {
         let stats = request.summary().map(|(path, summary)| {
             RequestStats::new(self.limits.slow_request, deadline.started, path, caller, summary)
         });
-        if let Some((excess, bytes)) = request.excess_history(views) {
-            return Err(Box::pin(excess.refuse(&self.writer, caller, bytes, deadline)).await);
-        }
         // As in etcd, the quota is checked before the request.
-        if !views.quota.has_room(request.quota_cost()) {
-            return Err(Box::pin(self.writer.quota.refuse(caller, deadline)).await);
+        if let Some(lack) = request.stored().lack_of_room(views) {
+            return Err(Box::pin(lack.refuse(&self.writer, caller, deadline)).await);
         }
         request.check(views, self.member_id)?;
         Ok(Admitted { pipeline: self, caller, deadline, stats, step: request.span(caller) })

@@ -22,10 +22,10 @@ use crate::kv::request_checks::check_delete_range;
 use crate::kv::response_layout;
 use crate::kv::response_stream::ReadResponse;
 use crate::kv::write_paging::{WritePaging, previous};
+use crate::pipeline::room::Stored;
 use crate::pipeline::write::Booked;
 use crate::pipeline::{Admissible, Pipeline};
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::history_guard::ExcessHistory;
 
 /// Serves DeleteRange.
 pub(crate) struct DeleteHandler {
@@ -97,12 +97,8 @@ impl<'c> Admissible<'c> for &DeleteRangeRequest {
         Some((DELETE_RANGE, RequestSummary::delete_range(self)))
     }
 
-    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
-        None
-    }
-
-    fn quota_cost(&self) -> u64 {
-        0
+    fn stored(&self) -> Stored<'_> {
+        Stored::Nothing
     }
 
     fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use etcd_apply::{CommandResponse, Views, put_cost};
+use etcd_apply::{CommandResponse, Views};
 use etcd_grpc::methods::PUT;
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{PutRequest, PutResponse};
@@ -17,10 +17,10 @@ use crate::call::request_stats::{RequestSummary, ResponseSize};
 use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
 use crate::kv::request_checks::check_put;
-use crate::pipeline::write::{Operations, Write};
+use crate::pipeline::room::Stored;
+use crate::pipeline::write::Write;
 use crate::pipeline::{Admissible, Pipeline};
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::history_guard::ExcessHistory;
 
 /// Serves Put.
 pub(crate) struct PutHandler {
@@ -36,7 +36,7 @@ impl PutHandler {
         request: &PutRequest,
     ) -> Result<Response<PutResponse>, Status> {
         let mut admitted = self.pipeline.admit(caller, request).await?;
-        let write = as_write(request);
+        let write = Write { key: &request.key, stored: Stored::Put(request), decoded_bytes: 0 };
         let booked = admitted.book(&write).await?;
         let (answer, ended) = admitted.propose(booked, EncodedCommand::put(request)).await?;
         let CommandResponse::Put(mut response) = answer else {
@@ -45,15 +45,10 @@ impl PutHandler {
         response.header = self.headers.complete_header(response.header);
         let bytes = response.encoded_len();
         admitted.responded(ended, ResponseSize { count: 0, bytes }, |admission| {
-            admission.record_cost(caller, "Put", write.key, write.bytes);
+            admission.record_cost(caller, "Put", write.key, write.stored.bytes());
         });
         Ok(holding(response, self.pipeline.admission.count_response(caller, bytes)))
     }
-}
-
-fn as_write(put: &PutRequest) -> Write<'_> {
-    let bytes = put.key.len() + put.value.len();
-    Write { key: &put.key, bytes, decoded_bytes: 0, operations: Operations::Put(put) }
 }
 
 impl<'c> Admissible<'c> for &'c PutRequest {
@@ -69,12 +64,8 @@ impl<'c> Admissible<'c> for &'c PutRequest {
         Some((PUT, RequestSummary::Put(self)))
     }
 
-    fn excess_history(&self, views: &Views) -> Option<(Box<ExcessHistory>, usize)> {
-        Some((ExcessHistory::of_put(views, self)?, as_write(self).bytes))
-    }
-
-    fn quota_cost(&self) -> u64 {
-        put_cost(self)
+    fn stored(&self) -> Stored<'_> {
+        Stored::Put(self)
     }
 
     fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {

@@ -26,8 +26,8 @@ use crate::kv::request_checks::check_range;
 use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_stream::ReadResponse;
 use crate::kv::slow_read_log::SlowRead;
+use crate::pipeline::room::Stored;
 use crate::pipeline::{Admissible, Pipeline};
-use crate::proposal::history_guard::ExcessHistory;
 use crate::{Error, Metrics};
 
 /// Serves Range.
@@ -110,12 +110,8 @@ impl<'c> Admissible<'c> for &'c RangeRequest {
         Some((RANGE, RequestSummary::Range(self)))
     }
 
-    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
-        None
-    }
-
-    fn quota_cost(&self) -> u64 {
-        0
+    fn stored(&self) -> Stored<'_> {
+        Stored::Nothing
     }
 
     fn check(&self, views: &Views, member_id: MemberId) -> Result<(), Error> {

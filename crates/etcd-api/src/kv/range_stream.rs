@@ -34,8 +34,8 @@ use crate::kv::request_checks::check_range;
 use crate::kv::response_bound::ResponseBound;
 use crate::kv::response_stream::{Contents, LongResponse};
 use crate::kv::slow_read_log::SlowRead;
+use crate::pipeline::room::Stored;
 use crate::pipeline::{Admissible, Pipeline};
-use crate::proposal::history_guard::ExcessHistory;
 use crate::{Error, Limits};
 
 /// The name on the debug page.
@@ -101,12 +101,8 @@ impl<'c> Admissible<'c> for Streamed<'_> {
         None
     }
 
-    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
-        None
-    }
-
-    fn quota_cost(&self) -> u64 {
-        0
+    fn stored(&self) -> Stored<'_> {
+        Stored::Nothing
     }
 
     fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {

@@ -32,7 +32,8 @@ use crate::kv::response_stream::{LongResponse, ReadResponse};
 use crate::kv::slow_read_log::SlowRead;
 use crate::kv::txn_admission::CheckedTxn;
 use crate::kv::write_paging::WritePaging;
-use crate::pipeline::write::{Operations, Write};
+use crate::pipeline::room::Stored;
+use crate::pipeline::write::Write;
 use crate::pipeline::{Admitted, Pipeline};
 use crate::proposal::cancellation::finish;
 use crate::proposal::command::EncodedCommand;
@@ -134,7 +135,7 @@ impl TxnHandler {
             paging = Box::pin(memory).await?.map(|memory| (PagedResults::default(), memory));
             admitted.restart_deadline();
         }
-        let write = Write { key, bytes, decoded_bytes, operations: Operations::Txn(&request) };
+        let write = Write { key, stored: Stored::Txn(&request, bytes), decoded_bytes };
         let booked = admitted.book(&write).await?;
         let mut command = EncodedCommand::txn(request);
         command.paged = paging.as_ref().map(|(results, _)| results.clone());

@@ -1,7 +1,7 @@
 //! What the pipeline asks of a txn.
 
 use bytes::Bytes;
-use etcd_apply::{Views, txn_cost};
+use etcd_apply::Views;
 use etcd_grpc::methods::TXN;
 use etcd_membership::MemberId;
 use etcd_nesting::Deep;
@@ -18,7 +18,7 @@ use crate::kv::request_checks::check_txn;
 use crate::kv::response_bound::ResponseBound;
 use crate::kv::txn_duplicate_keys::check_overlaps;
 use crate::pipeline::Admissible;
-use crate::proposal::history_guard::ExcessHistory;
+use crate::pipeline::room::Stored;
 
 /// A txn with its real keys, and the result of its checks.
 pub(super) struct CheckedTxn<'r> {
@@ -67,12 +67,8 @@ impl<'c> Admissible<'c> for CheckedTxn<'_> {
         Some((TXN, self.summary.take()?))
     }
 
-    fn excess_history(&self, views: &Views) -> Option<(Box<ExcessHistory>, usize)> {
-        Some((self.request.visit(|txn| ExcessHistory::of_txn(views, txn))?, self.bytes))
-    }
-
-    fn quota_cost(&self) -> u64 {
-        self.request.visit(txn_cost)
+    fn stored(&self) -> Stored<'_> {
+        Stored::Txn(self.request, self.bytes)
     }
 
     fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use etcd_apply::{CommandResponse, LEASE_COST, Reply, Views};
+use etcd_apply::{CommandResponse, Reply, Views};
 use etcd_auth::{Identity, lease_owner};
 use etcd_budget::Reservation;
 use etcd_grpc::deadline::Deadline;
@@ -27,10 +27,10 @@ use crate::lease::keep_alive_stream;
 use crate::lease::keep_alive_stream::{KeepAliveHandler, Responses};
 use crate::lease::owners;
 use crate::lease::time_to_live::TtlReader;
+use crate::pipeline::room::Stored;
 use crate::pipeline::{Admissible, Pipeline};
 use crate::proposal::client_writes::ClientWrites;
 use crate::proposal::command::EncodedCommand;
-use crate::proposal::history_guard::ExcessHistory;
 use crate::{Error, Leases, Limits, Stopping};
 
 /// The time to live in the response for a lease that does not exist.
@@ -229,12 +229,8 @@ impl<'c> Admissible<'c> for &LeaseGrantRequest {
         None
     }
 
-    fn excess_history(&self, _: &Views) -> Option<(Box<ExcessHistory>, usize)> {
-        None
-    }
-
-    fn quota_cost(&self) -> u64 {
-        LEASE_COST
+    fn stored(&self) -> Stored<'_> {
+        Stored::Lease
     }
 
     fn check(&self, _: &Views, _: MemberId) -> Result<(), Error> {

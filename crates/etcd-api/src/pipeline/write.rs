@@ -6,6 +6,7 @@ use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op};
 
 use super::needed_values::check_needed_values;
+use super::room::Stored;
 use crate::admission::accounting::{COMMAND_COPIES, SMALL_BYTES};
 use crate::call::caller::Caller;
 use crate::proposal::cancellation::CountedWrite;
@@ -18,16 +19,9 @@ use crate::{Error, Limits};
 pub(crate) struct Write<'r> {
     /// The key whose prefix is charged.
     pub(crate) key: &'r Bytes,
-    /// What the request costs, without its response.
-    pub(crate) bytes: usize,
+    pub(crate) stored: Stored<'r>,
     /// The memory of a large txn once it is decoded; otherwise zero.
     pub(crate) decoded_bytes: usize,
-    pub(crate) operations: Operations<'r>,
-}
-
-pub(crate) enum Operations<'r> {
-    Put(&'r PutRequest),
-    Txn(&'r Deep<TxnRequest>),
 }
 
 /// The permission to propose a write, with what the write holds.
@@ -49,18 +43,19 @@ impl Write<'_> {
         deadline: &mut Deadline,
     ) -> Result<Booked, Error> {
         let admission = &writer.admission;
+        let bytes = self.stored.bytes();
         let put_as_txn;
-        let txn = match self.operations {
-            Operations::Txn(txn) => Some(txn),
-            Operations::Put(put) if put.ignore_value || self.bytes > SMALL_BYTES => {
+        let txn = match self.stored {
+            Stored::Txn(txn, _) => Some(txn),
+            Stored::Put(put) if put.ignore_value || bytes > SMALL_BYTES => {
                 put_as_txn = as_txn(put);
                 Some(&*put_as_txn)
             }
             // No step looks into a small put that sends its value.
-            Operations::Put(_) => None,
+            Stored::Put(_) | Stored::Lease | Stored::Nothing => None,
         };
         // Every member decodes a txn again, even if its client leaves.
-        let proposed_bytes = self.bytes + self.decoded_bytes / COMMAND_COPIES;
+        let proposed_bytes = bytes + self.decoded_bytes / COMMAND_COPIES;
         let mut kept = None;
         if let Some(txn) = txn
             && let Some(values) = txn.visit(|txn| KeptValues::of(&admission.views, txn))
@@ -74,23 +69,27 @@ impl Write<'_> {
         };
         let mut history = None;
         if let Some(txn) = txn
-            && self.bytes > SMALL_BYTES
+            && bytes > SMALL_BYTES
             && admission.views.tenants().has_prefixes()
         {
-            let booking = booked_history.book_sent_values(writer, caller, txn, self.bytes);
+            let booking = booked_history.book_sent_values(writer, caller, txn, bytes);
             history = Box::pin(booking).await?;
         }
         let holds_memory = memory.is_some() || kept.is_some();
         if holds_memory {
             *deadline = caller.deadline(limits);
+            // The writes that had the memory before may have filled the store.
+            if let Some(lack) = self.stored.lack_of_room(&admission.views) {
+                drop((memory, kept, history));
+                return Err(Box::pin(lack.refuse(writer, caller, *deadline)).await);
+            }
         }
         if let Some(txn) = txn {
             check_needed_values(&writer.authorizer, caller, txn, deadline).await?;
         }
         let is_counted = holds_memory || admission.budget().has_low_rate();
-        let Write { key, bytes, .. } = *self;
         Ok(Booked(is_counted.then(|| CountedWrite {
-            key: key.clone(),
+            key: self.key.clone(),
             bytes,
             memory,
             kept,

@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use etcd_apply::Refusal;
-use etcd_proto::etcdserverpb::{AlarmMember, AlarmType, InternalRaftRequest};
+use etcd_budget::Pool;
+use etcd_proto::etcdserverpb::{
+    AlarmMember, AlarmType, InternalRaftRequest, PutRequest, RequestOp, TxnRequest, request_op,
+};
 use prost::Message as _;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Request};
 
 use crate::Error;
+use crate::admission::accounting::SMALL_BYTES;
 use crate::call::caller::Caller;
 use crate::harness::{Harness, MEMBER, get, put};
 use crate::proposal::command::EncodedCommand;
@@ -34,6 +38,30 @@ async fn a_put_beyond_the_quota_is_rejected_and_raises_the_alarm_once() {
     }
     assert_eq!(alarms(&harness), [NO_SPACE]);
     assert_eq!(harness.views.applied().index, before + 1, "only the alarm is in the log");
+}
+
+#[tokio::test]
+async fn a_write_that_waits_for_memory_while_the_store_fills_is_not_applied() {
+    let large = PutRequest { value: vec![0; 2 * SMALL_BYTES].into(), ..put("a", "") };
+    let operation = RequestOp { request: Some(request_op::Request::RequestPut(large.clone())) };
+    let txn = TxnRequest { success: vec![operation], ..TxnRequest::default() };
+    let harness = Harness::alone().await;
+    let budget = harness.views.budget();
+    let client = harness.services.components.admission.client(&Caller::split(Request::new(())).0);
+    let mut memory = budget.reservation(Pool::Proposals, client);
+    memory.resize(budget.capacity(Pool::Proposals));
+    let fill = async {
+        while budget.waiting(Pool::Proposals) < 2 {
+            tokio::task::yield_now().await;
+        }
+        harness.views.quota.limit_to(1);
+        drop(memory);
+    };
+    let (mut puts, mut txns) = (harness.kv(), harness.kv());
+    let (put, txn, ()) = tokio::join!(puts.put(large), txns.txn(txn), fill);
+    assert_eq!(put.expect_err("refused").code(), Code::ResourceExhausted);
+    assert_eq!(txn.expect_err("refused").code(), Code::ResourceExhausted);
+    assert_eq!(harness.kv().range(get("a")).await.expect("a range").into_inner().count, 0);
 }
 
 #[tokio::test]
