@@ -2,11 +2,11 @@
 //!
 //! A request states its facts as [`Admissible`], and its handler calls:
 //!
-//! 1. [`Pipeline::admit`]: the rates, the deadline, the statistics, the guard of history, the quota, the check of the
-//!    request, and the span.
-//! 2. For a write, [`Admitted::book`]: kept values, memory, history, the room again, and damaged values.
-//!    Then [`Admitted::propose`].
-//! 3. [`Admitted::responded`]: the statistics and the cost.
+//! 1. [`Pipeline::admit`], which waits for the rate limits, starts the deadline and the statistics, checks the storage
+//!    quota and the history limit of the key's prefix, validates the request, and starts its span.
+//! 2. For a write, [`Admitted::book`], which reserves its memory and history, checks the quota again after a wait, and
+//!    refuses a write that needs a damaged value. [`Admitted::propose`] follows.
+//! 3. [`Admitted::responded`], which logs a slow request and charges the rate limits.
 
 mod needed_values;
 pub(crate) mod room;
