@@ -41,6 +41,7 @@ struct Progress {
 ///
 /// When a seed has failed, many seeds have missed a rare state, or a run cannot be started.
 pub fn run(options: &Options, print: impl Fn(String) + Sync) -> Result<()> {
+    options.scenario.check()?;
     let trace = if options.trace { Trace::Kept } else { Trace::OnlyHashed };
     let launcher = Launcher::prepare(&options.scenario, trace)?;
     let end = options.minutes.map(|minutes| Instant::now() + Duration::from_mins(minutes));

@@ -1,5 +1,6 @@
 //! The command line of `cargo xtask simulate`.
 
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use clap::builder::RangedU64ValueParser;
 
@@ -66,6 +67,20 @@ impl Scenario {
         arguments
     }
 
+    /// Refuses a fault that cannot happen among the members, since the run would pass without it.
+    pub(super) fn check(&self) -> Result<()> {
+        let Some(members) = self.members else { return Ok(()) };
+        for fault in &self.faults {
+            let needed = fault.min_members();
+            ensure!(
+                needed <= members,
+                "the fault {} needs --members={needed} or more",
+                name(fault)
+            );
+        }
+        Ok(())
+    }
+
     /// Whether an option keeps the seeds from drawing all that they can.
     pub(super) fn is_narrowed(&self) -> bool {
         self.members.is_some()
@@ -92,5 +107,15 @@ mod tests {
                         --defect=stale-read --without-stalls";
         let line = format!("simulate --seeds=3 --jobs=2 --trace {scenario}");
         assert_eq!(Options::parse_from(line.split(' ')).scenario.arguments().join(" "), scenario);
+    }
+
+    #[test]
+    fn a_fault_that_needs_more_members_is_refused() {
+        let check = |members| {
+            Options::parse_from(["simulate", members, "--faults=kill,partition"]).scenario.check()
+        };
+        let error = check("--members=1").unwrap_err();
+        assert_eq!(error.to_string(), "the fault partition needs --members=2 or more");
+        check("--members=2").unwrap();
     }
 }

@@ -34,13 +34,16 @@ pub(super) fn workload(scenario: &Scenario, random: &mut StdRng) -> Workload {
 
 /// Draws the cluster and the faults. The faults come last, so a shorter run of a seed begins with the same ones.
 pub(super) fn draw(scenario: &Scenario, workload: &Workload, random: &mut StdRng) -> Plan {
-    let drawn = *MEMBERS.choose(random).expect("there are sizes");
+    let is_enough = |size: &usize| scenario.faults.iter().all(|fault| fault.min_members() <= *size);
+    let sizes = Vec::from_iter(MEMBERS.into_iter().filter(is_enough));
+    let drawn = *sizes.choose(random).expect("each fault can happen among five members");
     let members =
         scenario.members.or(scenario.defect.map(|_| MEMBERS_WITH_DEFECT)).unwrap_or(drawn);
     let is_free = scenario.faults.is_empty() && scenario.defect.is_none();
     let has_replica = random.random_ratio(1, 8) && members > 1 && is_free;
     let is_grown = random.random_ratio(1, 8) && is_free;
-    let has_backup = random.random_ratio(1, 3) && scenario.defect.is_none();
+    let spoils_backup = scenario.faults.iter().any(|fault| fault.spoils_backup());
+    let has_backup = random.random_ratio(1, 3) && scenario.defect.is_none() && !spoils_backup;
     let mut plan = Plan {
         members,
         replicas: usize::from(has_replica),
@@ -77,13 +80,13 @@ fn draw_flags(random: &mut StdRng) -> Vec<String> {
 }
 
 fn draw_kinds(scenario: &Scenario, plan: &Plan, random: &mut StdRng) -> Vec<Fault> {
-    let is_possible = |fault: &Fault| fault.is_possible(plan.members, plan.replicas, plan.restores);
     if !scenario.faults.is_empty() {
-        return scenario.faults.iter().copied().filter(is_possible).collect();
+        return scenario.faults.clone();
     }
     if let Some(defect) = scenario.defect {
         return vec![defect.revealing_fault()];
     }
+    let is_possible = |fault: &Fault| fault.is_possible(plan.members, plan.replicas, plan.restores);
     let possible = Vec::from_iter(Fault::value_variants().iter().copied().filter(is_possible));
     let count = random.random_range(1..=MAX_KINDS);
     let draw = |_| *possible.choose_weighted(random, weight).expect("a member can be killed");
@@ -99,5 +102,27 @@ fn weight(fault: &Fault) -> u32 {
         _ if fault.is_of_disk() || fault.is_recovery() => 4,
         _ if fault.is_operator_act() => 1,
         _ => 2,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+    use rand::SeedableRng as _;
+
+    use super::super::options::Options;
+    use super::*;
+
+    #[test]
+    fn each_seed_draws_a_cluster_in_which_the_named_faults_can_happen() {
+        let options = Options::parse_from(["simulate", "--faults=partition,force-new-cluster"]);
+        for seed in 0..50 {
+            let random = &mut StdRng::seed_from_u64(seed);
+            let plan = draw(&options.scenario, &workload(&options.scenario, random), random);
+            for fault in [Fault::Partition, Fault::ForceNewCluster] {
+                assert!(plan.faults.contains(&fault), "seed {seed} lacks {fault:?}");
+                assert!(fault.is_possible(plan.members, plan.replicas, plan.restores), "{seed}");
+            }
+        }
     }
 }

@@ -105,16 +105,18 @@ impl Fault {
 
     /// Whether it can happen and heal in a cluster of this many voters and read replicas, in a run with this many restores.
     pub(crate) fn is_possible(self, members: usize, replicas: usize, restores: usize) -> bool {
-        // These have no bump, so the backup may keep a revision that the cluster then gives to another write.
-        let spoils_backup =
-            matches!(self, Fault::RestoreOthers | Fault::ForceNewCluster) && restores > 0;
         self.min_members() <= members
             && (replicas == 0 || !self.is_operator_act())
-            && !spoils_backup
+            && (restores == 0 || !self.spoils_backup())
+    }
+
+    /// Whether it goes back without a bump, so that a backup may keep a revision that the cluster then gives to another write.
+    pub(crate) fn spoils_backup(self) -> bool {
+        matches!(self, Fault::RestoreOthers | Fault::ForceNewCluster)
     }
 
     /// The size of the smallest cluster in which it can happen and heal.
-    fn min_members(self) -> usize {
+    pub(crate) fn min_members(self) -> usize {
         match self {
             Fault::ForceNewCluster | Fault::LostDisks | Fault::Rollback => 1,
             Fault::Partition
