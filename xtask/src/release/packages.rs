@@ -52,8 +52,9 @@ mkdir -p dist/top/Documentation && cd dist
 for name in etcd etcdctl etcdutl Documentation/etcd; do echo $name > top/$name; done
 ln -s etcd top/etcd-server
 tar czf etcd-linux-amd64.tar.gz top && cp etcd-linux-amd64.tar.gz etcd-linux-arm64.tar.gz
+rm -r top && mkdir image.oci && touch image.oci/index.json
 echo "Commit $(git rev-parse HEAD)" > ORIGIN
-sha256sum ORIGIN *.gz > SHA256SUMS
+sha256sum ORIGIN *.gz image.oci/* > SHA256SUMS
 "#;
 
     /// Returns a checkout with packages in `dist`, after `script` has run in it.
@@ -78,6 +79,19 @@ sha256sum ORIGIN *.gz > SHA256SUMS
         assert!(refusal("echo Commit 0 > dist/ORIGIN").contains("no packages of this commit"));
         assert!(refusal("rm -r dist").contains("no packages of this commit"));
         assert!(refusal("echo >> dist/etcd-linux-amd64.tar.gz").contains("sha256sum"));
+    }
+
+    #[test]
+    fn a_file_that_the_checksums_lack_is_refused_except_for_the_report() {
+        for (script, name) in [
+            ("touch dist/old.deb", "old.deb"),
+            ("touch dist/image.oci/REPORT", "image.oci/REPORT"),
+            ("ln -s ORIGIN dist/link", "link"),
+        ] {
+            let refusal = refusal(script);
+            assert!(refusal.contains(&format!("SHA256SUMS lacks {name}:")), "{script}: {refusal}");
+        }
+        assert_eq!(refusal(&format!("touch dist/{}", crate::release::report::FILE)), "");
     }
 
     #[test]
