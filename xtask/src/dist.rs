@@ -13,11 +13,12 @@ pub(crate) mod origin;
 pub(crate) mod debian;
 pub(crate) mod oci;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
 use crate::checkout::Checkout;
 use crate::manual;
@@ -29,6 +30,8 @@ use release::Release;
 /// This machine's, as the packages name it.
 pub(crate) const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 const CHECKSUMS: &str = "SHA256SUMS";
+/// `cargo xtask release` adds this file, which repeats the checksums.
+const REPORT: &str = "REPORT";
 const NO_RELEASE: &str = "there is no release yet; `cargo xtask dist` makes one";
 
 /// Options of `dist`.
@@ -95,10 +98,18 @@ fn package_site(release: &Release<'_>, site: &Path, out: &FileTree) -> Result<()
     out.gzip(&format!("{name}.tar"))
 }
 
-/// Checks the files in the directory `dist` against their checksums, and returns those.
+/// Checks the files in the directory `dist` against their checksums, and returns those. Fails if a file has none,
+/// since it would be published unchecked.
 pub(crate) fn verify_checksums(dist: &Path) -> Result<String> {
     let checksums = fs::read_to_string(dist.join(CHECKSUMS)).context(NO_RELEASE)?;
     run_checked(Command::new("sha256sum").args(["--check", CHECKSUMS]).current_dir(dist))?;
+    let listed = checksums.lines().filter_map(|line| Some(line.split_once("  ")?.1));
+    let known = BTreeSet::from_iter(listed.chain([CHECKSUMS, REPORT]));
+    let arguments = [".", "-not", "-type", "d", "-printf", "%P\\n"];
+    let found = output(Command::new("find").args(arguments).current_dir(dist))?;
+    if let Some(name) = found.lines().find(|name| !known.contains(name)) {
+        bail!("{CHECKSUMS} lacks {name}: remove that file from {}", dist.display());
+    }
     Ok(checksums)
 }
 
