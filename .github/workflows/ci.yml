@@ -26,17 +26,17 @@ jobs:
     env:
       XDG_CACHE_HOME: /cache
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The nightly run builds the last release.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$PWD"
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
           cache: false
       # It fetches Kubernetes, linters, and the runtimes of clients in other languages.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       # The simulation's library is C23, which Debian 12's GCC cannot compile.
@@ -47,7 +47,7 @@ jobs:
             printf '#!/bin/sh\nexec /opt/gcc/bin/x86_64-conda-linux-gnu-%s --sysroot=/ "$@"\n' "$name" >"/usr/local/bin/$name"
             chmod +x "/usr/local/bin/$name"
           done
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: |
             /cache
@@ -60,7 +60,7 @@ jobs:
           echo /cache/tools/bin >> "$GITHUB_PATH"
       - run: ${{ matrix.command }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-${{ strategy.job-index }}
           path: |

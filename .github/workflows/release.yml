@@ -20,7 +20,7 @@ jobs:
       # `dist` and `release` write about 18 GB, which is more free disk than a hosted runner guarantees.
       - name: Free the disk of the runner's unused SDKs
         run: find /unused -mindepth 2 -delete
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The check of the upgrade builds the last release.
           fetch-depth: 0
@@ -31,23 +31,23 @@ jobs:
           [ "$GITHUB_REF_NAME" = "v$version" ] || { echo "the tag of this commit is v$version"; exit 1; }
           grep --quiet "^## $version (" deploy/CHANGELOG.md || { echo "the changelog has no entry for $version"; exit 1; }
       # Some loads of the profile-guided build need Go.
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27"
           cache: false
       # It fetches Kubernetes, and the runtimes of clients in other languages.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: cargo xtask dist
       - run: cargo xtask release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: target/dist
           if-no-files-found: error
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs
           path: |
@@ -62,7 +62,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: dist
       - name: Compare the files with the checksums in the report
