@@ -94,6 +94,28 @@ fn no_revision_and_no_token_is_used_twice() {
 }
 
 #[test]
+fn a_snapshot_without_any_change_of_a_key_has_the_revision_of_its_cluster() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = lone_member(&fixture);
+    member.start_serving();
+    save(&member);
+    member.kill();
+    let printed = paste(&member, &format!("{RESTORE} --bump-revision=9")).expect("a restore");
+    assert!(printed.contains("restored revision 1 as revision 10\n"), "{printed}");
+    assert!(!printed.contains("another one has more"), "{printed}");
+    assert_eq!(member.start_serving().put("k", "").expect("a put"), 11);
+
+    // etcd's restore counts such a snapshot as revision 0, and some members may be restored by it.
+    let line =
+        "etcdutl snapshot restore backup.db --data-dir=new --bump-revision=9 --mark-compacted";
+    let logged = paste(&member, line).expect("a restore");
+    assert!(logged.contains(r#""new-latest-revision": 9}"#), "{logged}");
+}
+
+#[test]
 fn a_restore_is_taken_back_though_the_members_stopped_at_different_revisions() {
     if !server_is_ours() {
         return;
