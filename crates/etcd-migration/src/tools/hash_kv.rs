@@ -8,11 +8,10 @@ use etcd_storage::Table;
 
 use crate::Error;
 use crate::database::Database;
-use crate::tools::history::{Revision, changes, compact_revision};
+use crate::tools::history::{INITIAL_REVISION, Revision, changes, compact_revision};
 use crate::tools::source::{Source, State};
 
-/// The revision of a store without any change, and its compact revision.
-const INITIAL_REVISION: i64 = 1;
+/// The compact revision of a store without any compaction.
 const NO_COMPACTION: i64 = -1;
 
 /// The uncompacted key history of a snapshot or of a stopped member.

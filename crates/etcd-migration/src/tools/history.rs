@@ -12,6 +12,9 @@ use crate::database::Database;
 pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
 
+/// The revision of a store without any change. No row has it.
+pub(crate) const INITIAL_REVISION: i64 = 1;
+
 /// Bytes of a revision: two numbers with a separator between them.
 const REVISION_BYTES: usize = 17;
 const SEPARATOR: u8 = b'_';

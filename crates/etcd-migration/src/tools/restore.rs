@@ -26,7 +26,9 @@ use crate::export::snapshot_file::save_snapshot;
 use crate::export::v2_members;
 use crate::export::working_copy::WorkingCopy;
 use crate::files::{self, parent};
-use crate::tools::history::{SCHEDULED_COMPACTION, compact_revision, encode_revision, last_change};
+use crate::tools::history::{
+    INITIAL_REVISION, SCHEDULED_COMPACTION, compact_revision, encode_revision, last_change,
+};
 use crate::tools::provenance;
 use crate::tools::restore_target::RestoreTarget;
 use crate::tools::rewrite::{Edits, Rewrite};
@@ -137,10 +139,12 @@ impl SnapshotRestore {
     /// # Errors
     /// The pages that lead to its last revision are corrupt.
     pub fn describe(&self) -> Result<DataCopy, Error> {
-        Ok(provenance::of_snapshot(&self.database, self.revision()?))
+        let revision = self.stored_revision()?.max(INITIAL_REVISION);
+        Ok(provenance::of_snapshot(&self.database, revision))
     }
 
-    fn revision(&self) -> Result<i64, Error> {
+    /// The last revision that a row names; 0 if no key was ever changed.
+    fn stored_revision(&self) -> Result<i64, Error> {
         let last = last_change(&self.database)?.map_or(0, |change| change.revision.0);
         // The last changes may have been deletions that a compaction removed.
         Ok(last.max(compact_revision(&self.database)?.unwrap_or_default()))
@@ -165,18 +169,24 @@ impl SnapshotRestore {
 
     /// Raises the last revision, so that clients that have seen later ones than the snapshot's
     /// never see one twice. Returns the new one, below which all counts as compacted.
+    /// As in etcd's restore, the bump begins at 0 if no key was ever changed.
     ///
     /// # Errors
     /// The snapshot is corrupt, or the revision would overflow.
     pub fn bump_revision(&mut self, amount: u64) -> Result<i64, Error> {
-        let from = self.revision()?;
+        let from = self.stored_revision()?;
         let to = from.checked_add_unsigned(amount).ok_or_else(|| {
             let reason = format!("its revision {from} cannot be raised by {amount}");
             Error::data(self.database.path(), reason)
         })?;
-        self.edits.put(Table::Key, &encode_revision(to), Vec::new());
-        self.edits.put(Table::Meta, SCHEDULED_COMPACTION, encode_revision(to));
+        self.bump_to(to);
         Ok(to)
+    }
+
+    /// Makes `revision` the last one, below which all counts as compacted. It must be above all of the snapshot's changes.
+    pub fn bump_to(&mut self, revision: i64) {
+        self.edits.put(Table::Key, &encode_revision(revision), Vec::new());
+        self.edits.put(Table::Meta, SCHEDULED_COMPACTION, encode_revision(revision));
     }
 
     /// Writes the data of `member`. No server can start on them before [`PreparedRestore::commit`].

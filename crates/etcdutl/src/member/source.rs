@@ -120,7 +120,7 @@ impl<'a> RestoreSource<'a> {
         restore.run(|snapshot| {
             let plan = etcd_recovery::plan(snapshot.describe()?, &situation).map_err(explain)?;
             if plan.bump > 0 {
-                snapshot.bump_revision(plan.bump)?;
+                snapshot.bump_to(plan.revision());
                 snapshot.replace_lease_ids(plan.revision())?;
             }
             let revision = plan.source.revision;
