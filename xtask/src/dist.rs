@@ -2,6 +2,7 @@
 
 mod file_tree;
 mod elf;
+mod builder_paths;
 mod inputs;
 mod pgo;
 mod programs;
@@ -23,6 +24,7 @@ use anyhow::{Context, Result, bail};
 use crate::checkout::Checkout;
 use crate::manual;
 use crate::subprocess::{output, run_checked};
+use builder_paths::BuilderPaths;
 use file_tree::FileTree;
 use programs::Programs;
 use release::Release;
@@ -59,6 +61,13 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     let work = FileTree::create(checkout.target.join("dist-work"))?;
     let builds = directories.iter().map(|directory| Programs::strip(directory, &work));
     let builds = builds.collect::<Result<Vec<_>>>()?;
+    if options.programs.is_empty() {
+        let paths = BuilderPaths::find(checkout)?;
+        let files = builds.iter().flat_map(|it| programs::NAMES.map(|name| it.files.path(name)));
+        for file in files {
+            paths.check(&file)?;
+        }
+    }
     let native = builds.iter().find(|programs| programs.target.is_host).context(
         "the version and the man pages come from running the programs: \
          also pass --programs for this machine's architecture",

@@ -22,6 +22,7 @@ use crate::native_config;
 use crate::subprocess::output;
 use crate::target::Target;
 use compiler::Compiler;
+pub(crate) use compiler::SourcePaths;
 
 const LIBRARY: &str = "librocksdb.a";
 /// The linker finds this beside the library, before the shared one. So the programs also run in the tests' containers
@@ -43,11 +44,12 @@ pub(crate) fn provide(checkout: &Checkout) -> Result<()> {
     }
     let graph = cargo::graph(&checkout.root)?;
     let target = Target::host()?;
-    let config = BuildConfig::read(&graph, &target)?;
+    let paths = SourcePaths::Absolute;
+    let config = BuildConfig::read(&graph, &target, paths)?;
     if configured.is_some_and(|directory| is_cached(&directory, &config)) {
         return Ok(());
     }
-    native_config::write(&checkout.root, &library_directory(checkout, &graph, &target)?)
+    native_config::write(&checkout.root, &library_directory(checkout, &graph, &target, paths)?)
 }
 
 /// Returns the directory of the library for `target`. Builds the library unless it is cached.
@@ -55,8 +57,9 @@ pub(crate) fn library_directory(
     checkout: &Checkout,
     graph: &Metadata,
     target: &Target,
+    paths: SourcePaths,
 ) -> Result<PathBuf> {
-    let config = BuildConfig::read(graph, target)?;
+    let config = BuildConfig::read(graph, target, paths)?;
     let directory = checkout.cache.join(format!("rocksdb-{}", config.digest()));
     fs::create_dir_all(&checkout.cache)?;
     let _lock = lock(&checkout.cache.join("rocksdb.lock"))?;
@@ -69,7 +72,8 @@ pub(crate) fn library_directory(
         fs::remove_dir_all(&work).context("removing an interrupted build of RocksDB")?;
     }
     fs::create_dir(&work)?;
-    let library = Compiler { graph, target, work: &work }.build().context("building RocksDB")?;
+    let library =
+        Compiler { graph, target, paths, work: &work }.build().context("building RocksDB")?;
     let runtime =
         output(Command::new(target.tool("g++")).arg(format!("-print-file-name={RUNTIME}")))?;
     // Some distributions have it in a separate package.
@@ -85,10 +89,11 @@ struct BuildConfig {
     features: Vec<String>,
     target: String,
     compiler: String,
+    paths: SourcePaths,
 }
 
 impl BuildConfig {
-    fn read(graph: &Metadata, target: &Target) -> Result<BuildConfig> {
+    fn read(graph: &Metadata, target: &Target, paths: SourcePaths) -> Result<BuildConfig> {
         let package = graph.package("librocksdb-sys")?;
         let mut nodes = graph.resolve.iter().flat_map(|resolve| &resolve.nodes);
         let node = nodes
@@ -99,12 +104,17 @@ impl BuildConfig {
             features: node.features.clone(),
             target: target.triple.clone(),
             compiler: output(Command::new(target.tool("g++")).arg("-dumpfullversion"))?,
+            paths,
         })
     }
 
     fn key(&self) -> String {
+        let paths = match self.paths {
+            SourcePaths::Absolute => "",
+            SourcePaths::Relative => "relative paths\n",
+        };
         format!(
-            "librocksdb-sys {}\nfeatures {}\ntarget {}\ng++ {}\nrecipe {RECIPE}\n",
+            "librocksdb-sys {}\nfeatures {}\ntarget {}\ng++ {}\nrecipe {RECIPE}\n{paths}",
             self.version,
             self.features.join(" "),
             self.target,
@@ -168,6 +178,7 @@ mod tests {
             features: vec!["lz4".into(), "zstd".into()],
             target: "x86_64-unknown-linux-gnu".into(),
             compiler: "16.2.0".into(),
+            paths: SourcePaths::Absolute,
         }
     }
 
@@ -178,6 +189,8 @@ mod tests {
         other.features.pop();
         assert_ne!(other.digest(), same);
         let other = BuildConfig { compiler: "12.2.0".into(), ..config() };
+        assert_ne!(other.digest(), same);
+        let other = BuildConfig { paths: SourcePaths::Relative, ..config() };
         assert_ne!(other.digest(), same);
         let mut other = config();
         other.target = "aarch64-unknown-linux-gnu".into();

@@ -11,11 +11,12 @@ use sha1::{Digest, Sha1};
 use crate::subprocess::output;
 
 /// The files and directories that a build reads.
-pub(super) const PATHS: [&str; 6] = [
+pub(super) const PATHS: [&str; 7] = [
     "Cargo.toml",
     "Cargo.lock",
     ".cargo",
     "crates",
+    "xtask/src/dist/builder_paths.rs",
     "xtask/src/dist/pgo.rs",
     "xtask/src/dist/programs.rs",
 ];

@@ -8,11 +8,13 @@ use std::process::Command;
 use anyhow::{Result, bail, ensure};
 use serde_json::json;
 
+use super::builder_paths::BuilderPaths;
 use super::elf::Elf;
 use super::file_tree::FileTree;
 use super::inputs;
 use super::pgo::{self, Profdata};
 use crate::checkout::Checkout;
+use crate::rocksdb::SourcePaths;
 use crate::subprocess::{output, run_checked};
 use crate::target::Target;
 use crate::{cargo, rocksdb};
@@ -93,7 +95,7 @@ pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<(Vec<PathBuf>,
     let mut directories = vec![native];
     let arm = Target::linux("aarch64");
     if !arm.is_host && has_cross_compilers(&arm) {
-        directories.push(keep(checkout, &arm, &compiler, || compile(checkout, &arm, &[]))?);
+        directories.push(keep(checkout, &arm, &compiler, || compile(checkout, &arm, &[], &[]))?);
     } else if !arm.is_host {
         say!("No arm64: that needs {} and `rustup target add {}`", arm.tool("g++"), arm.triple);
     }
@@ -136,35 +138,45 @@ fn build_for_host(
     host: &Target,
     profdata: Option<&Profdata>,
 ) -> Result<PathBuf> {
-    let Some(profdata) = profdata else { return compile(checkout, host, &[]) };
-    // Unlike RUSTFLAGS, this adds to the flags of `.cargo/config.toml`.
-    let config = |flags| format!("--config=target.{}.rustflags={flags}", host.triple);
-    let instrumented =
-        compile(checkout, host, &[&config(json!(pgo::GENERATE_FLAGS)), "--bin=etcd-server"])?;
+    let Some(profdata) = profdata else { return compile(checkout, host, &[], &[]) };
+    let flags = pgo::GENERATE_FLAGS.map(str::to_owned);
+    let instrumented = compile(checkout, host, &flags, &["--bin=etcd-server"])?;
     let profile = profdata.train(checkout, &instrumented.join("etcd-server"))?;
-    compile(checkout, host, &[&config(json!(pgo::use_flags(&profile)))])
+    compile(checkout, host, &pgo::use_flags(&profile), &[])
 }
 
 /// Returns the directory of the programs. The packages are the same for each build, since their features go into the
 /// names of functions, by which a profile is applied.
-fn compile(checkout: &Checkout, target: &Target, more_arguments: &[&str]) -> Result<PathBuf> {
+fn compile(
+    checkout: &Checkout,
+    target: &Target,
+    more_flags: &[String],
+    more_arguments: &[&str],
+) -> Result<PathBuf> {
+    let paths = BuilderPaths::find(checkout)?;
+    let mut flags = paths.rust_flags();
+    flags.extend_from_slice(more_flags);
+    // Unlike RUSTFLAGS, this adds to the flags of `.cargo/static.toml`.
+    let config = format!("--config=target.{}.rustflags={}", target.triple, json!(flags));
     // With `--target`, the compiler's flags do not apply to build scripts and macros.
     let mut arguments = vec!["build", "--release", "--locked", "--target", &target.triple];
-    arguments.push(STATIC);
+    arguments.extend([STATIC, config.as_str()]);
     arguments.extend(PACKAGES.iter().flat_map(|package| ["--package", package]));
     arguments.extend(more_arguments);
-    let mut environment = BTreeMap::new();
+    let graph = cargo::graph(&checkout.root)?;
+    let library = rocksdb::library_directory(checkout, &graph, target, SourcePaths::Relative)?;
+    let mut environment = BTreeMap::from([
+        ("ROCKSDB_LIB_DIR", library.into_os_string()),
+        ("ROCKSDB_STATIC", "1".into()),
+        ("CFLAGS", paths.c_flags().into()),
+    ]);
     if target.cpu() == "aarch64" {
         // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
         environment.insert("JEMALLOC_SYS_WITH_LG_PAGE", "16".into());
     }
     if !target.is_host {
-        let library = rocksdb::library_directory(checkout, &cargo::graph(&checkout.root)?, target)?;
-        environment.extend([
-            ("ROCKSDB_LIB_DIR", library.into_os_string()),
-            ("ROCKSDB_STATIC", "1".into()),
-            ("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", target.tool("gcc").into()),
-        ]);
+        let linker = target.tool("gcc");
+        environment.insert("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", linker.into());
     }
     cargo::run_with(&checkout.root, &arguments, &environment)?;
     Ok(checkout.target.join(&target.triple).join("release"))

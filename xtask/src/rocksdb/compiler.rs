@@ -34,10 +34,20 @@ const INCLUDES: [(&str, &str); 6] = [
     ("zstd-sys", "zstd/lib"),
 ];
 
+/// How the library names its source files, in its logs and assertions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SourcePaths {
+    /// As they lie on this machine.
+    Absolute,
+    /// By their package, as a release needs it.
+    Relative,
+}
+
 /// One build of the library.
 pub(super) struct Compiler<'a> {
     pub(super) graph: &'a Metadata,
     pub(super) target: &'a Target,
+    pub(super) paths: SourcePaths,
     /// An empty directory.
     pub(super) work: &'a Path,
 }
@@ -107,7 +117,11 @@ impl Compiler<'_> {
         // The instructions for checksums. Only on arm64 does RocksDB check for them at run time.
         command.args((self.target.cpu() == "aarch64").then_some("-march=armv8-a+crc+crypto"));
         for (package, directory) in INCLUDES {
-            command.arg("-I").arg(self.graph.package(package)?.directory().join(directory));
+            let sources = self.graph.package(package)?.directory();
+            command.arg("-I").arg(sources.join(directory));
+            if self.paths == SourcePaths::Relative {
+                command.arg(format!("-ffile-prefix-map={}={package}", sources.display()));
+            }
         }
         run_checked(command.args(["-Ijemalloc/include", "-c", &name]))
     }
