@@ -54,3 +54,15 @@ impl fmt::Display for Client {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_users_name_keeps_its_combining_marks_but_no_control() {
+        let client = Client { address: None, user: "नमस्ते\n\u{202e}".to_owned() };
+        assert_eq!(client.to_string(), r"नमस्ते\n\u202e at local");
+        assert_eq!(client.tenant().to_string(), r"नमस्ते\n\u202e");
+    }
+}

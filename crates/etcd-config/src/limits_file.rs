@@ -227,6 +227,7 @@ prefixes:
             ("prefixes: {/a/: {max-keys: 1}, '/a/': {}}", "\"/a/\" is listed twice"),
             ("prefixes: { : {max-keys: 1}}", "has no name"),
             ("users: {ann: {}, ann: {}}", "\"ann\" is listed twice"),
+            ("users: {नमस्ते: {}, नमस्ते: {}}", "\"नमस्ते\" is listed twice"),
             ("prefixes: {/a/: {max-keys: 1, max-keys: 2}}", "duplicate field"),
             ("users: {ann: {max-keys: 1}}", "only a prefix"),
             ("prefixes: {/a/: {read: [/a/]}}", "only a user"),

@@ -88,6 +88,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_prefix_with_combining_marks_is_hidden() {
+        let scope = Scope::new("/नमस्ते/", 0);
+        let quota = scope.hide_prefix(r#"prefix "/नमस्ते/हिन्दी" has max-keys 3"#);
+        assert_eq!(quota, r#"prefix "हिन्दी" has max-keys 3"#);
+        assert_eq!(scope.hide_prefix(r#"the value of "/नमस्ते/a""#), r#"the value of "a""#);
+    }
+
+    #[test]
     fn no_text_shows_the_prefix() {
         for prefix in ["/c/17/", "/c/\"é'\n\" has /"] {
             let scope = Scope::new(prefix, 0);
