@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use etcd_auth::{Identity, Store};
+use etcd_input::quote;
 use etcd_lease::{LeaseWriter, Lessor};
 use etcd_mvcc::Mvcc;
 use etcd_proto::etcdserverpb::{
@@ -39,7 +40,7 @@ pub(crate) fn next_owner(
     if max == 0 || lessor.count_owned_by(&owner) < max {
         return Ok(Some(owner));
     }
-    Err(Refusal::TooManyLeases(format!("user {user:?} has max-leases {max}").into()))
+    Err(Refusal::TooManyLeases(format!("user {} has max-leases {max}", quote(user)).into()))
 }
 
 /// Checks that the leader on whose clock the lease has expired was still the leader when the entry was

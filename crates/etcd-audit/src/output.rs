@@ -39,7 +39,7 @@ impl Output {
         };
         if path.metadata().is_ok_and(|found| found.file_type().is_fifo()) {
             tracing::warn!(
-                ?path,
+                path = %path.display(),
                 "the audit log is a pipe: while it has no reader, lines wait or are dropped"
             );
             return Ok(Output::Pipe(path.to_owned(), rotation));

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use etcd_input::quote_list;
+
 use crate::{Class, Error, Record};
 
 #[derive(Debug, Default)]
@@ -51,7 +53,7 @@ fn meant_prefixes(text: &str) -> Vec<String> {
     if prefixes.iter().any(|prefix| prefix != text.trim()) {
         tracing::warn!(
             text,
-            ?prefixes,
+            prefixes = %quote_list(&prefixes),
             "--audit-prefixes takes no spaces or wildcards, so these prefixes are audited"
         );
     }

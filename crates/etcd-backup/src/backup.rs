@@ -72,7 +72,7 @@ impl Backup {
         if archive.needs_key_file(&timeline_file)
             && let Err(error) = known_timeline::note_bucket(&timeline_file, archive.bucket.id)
         {
-            tracing::warn!(path = ?timeline_file, %error, "cannot note the bucket of the backup");
+            tracing::warn!(path = %timeline_file.display(), %error, "cannot note the bucket of the backup");
         }
         let source = Source::new(cluster_id, journal, Box::new(raft));
         Backup::new(archive, schedule, source, Some(KnownTimeline::load(timeline_file)))

@@ -51,7 +51,7 @@ impl KnownTimeline {
         let path = Arc::clone(&self.path);
         let line = format!("{bucket} {timeline}\n");
         if let Ok(Err(error)) = spawn_blocking(move || write(&path, &line)).await {
-            tracing::warn!(path = ?self.path, %error, "cannot note the timeline of the backup");
+            tracing::warn!(path = %self.path.display(), %error, "cannot note the timeline of the backup");
         }
     }
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::ops::RangeFrom;
 
 use etcd_config::Url;
+use etcd_input::quote;
 use etcd_srv::{Record, Service};
 
 use crate::Error;
@@ -52,8 +53,9 @@ pub(crate) async fn initial_cluster(
     let own_prefix = format!("{name}=");
     if !entries.iter().any(|entry| entry.starts_with(&own_prefix)) {
         return Err(Error::Configuration(format!(
-            "error setting up initial cluster: cannot find local etcd member {name:?} in SRV \
+            "error setting up initial cluster: cannot find local etcd member {} in SRV \
              records: --initial-advertise-peer-urls must have the host and port of one of them: {}",
+            quote(name),
             entries.join(",")
         )));
     }

@@ -4,6 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use etcd_input::quote;
+
 /// The permission bits of everybody but the owner.
 const OTHERS: u32 = 0o077;
 
@@ -19,8 +21,9 @@ pub fn warn_if_not_private(path: &Path) {
     };
     if mode & OTHERS != 0 {
         let letter = if metadata.is_dir() { 'd' } else { '-' };
+        let path = quote(path.as_os_str().as_encoded_bytes());
         let error = format!(
-            "{kind} {path:?} exist, but the permission is \"{letter}{}\". The recommended permission \
+            "{kind} {path} exist, but the permission is \"{letter}{}\". The recommended permission \
              is \"-{}\" to prevent possible unprivileged access to the data",
             format_mode(mode),
             format_mode(recommended),

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
+use etcd_input::printable;
+
 /// A user on one connection.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Client {
@@ -36,7 +38,7 @@ impl Client {
 impl fmt::Display for Tenant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Tenant::User(user) => user.escape_debug().fmt(f),
+            Tenant::User(user) => printable(user).fmt(f),
             Tenant::Host(Some(host)) => host.fmt(f),
             Tenant::Host(None) => f.write_str("local"),
         }
@@ -46,7 +48,7 @@ impl fmt::Display for Tenant {
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.user.is_empty() {
-            write!(f, "{} at ", self.user.escape_debug())?;
+            write!(f, "{} at ", printable(&self.user))?;
         }
         match self.address {
             Some(address) => address.fmt(f),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
+use etcd_input::printable;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -48,7 +49,7 @@ impl Usage {
     pub fn record(&self, client: &Client, method: &str, key: &[u8], cost: Cost) {
         let key = &key[..key.len().min(KEY_BYTES)];
         let names = [
-            client.user.escape_debug().to_string(),
+            printable(&client.user),
             client.address.map_or_else(|| "local".to_owned(), |address| address.ip().to_string()),
             prefix(key).escape_ascii().to_string(),
             format!("{method} {}", key.escape_ascii()),

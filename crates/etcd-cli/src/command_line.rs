@@ -3,10 +3,11 @@
 //! Flags may appear anywhere, even before the command. So the command is found by skipping each
 //! argument that looks like a flag, and the next one if the flag takes a value.
 
+use etcd_input::quote;
+
 use crate::command::{Arguments, Command, Program};
 use crate::flag::{Flag, HELP};
 use crate::parsed_args::ParsedArgs;
-use crate::quote::quote;
 
 /// A command with its unparsed arguments.
 #[derive(Debug)]

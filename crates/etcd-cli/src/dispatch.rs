@@ -1,5 +1,7 @@
 //! Checks a command line, and runs the commands that both programs have.
 
+use etcd_input::quote;
+
 use crate::command::{Action, Arguments, Program};
 use crate::command_line::Invocation;
 use crate::complete::{Lookup, complete};
@@ -7,7 +9,7 @@ use crate::failure::{Failure, print_error};
 use crate::flag::HELP;
 use crate::parsed_args::ParsedArgs;
 use crate::pasted_flag::{pasted_flag, pasted_flag_message};
-use crate::quote::{backquote, quote};
+use crate::quote::backquote;
 use crate::suggestion::suggest;
 use crate::usage::{help, options, usage, usage_without_help};
 

@@ -1,7 +1,8 @@
 //! The definition of a flag: its name, type, default and help text.
 
+use etcd_input::quote;
+
 use crate::flag_value::{Kind, Value};
-use crate::quote::quote;
 
 /// The `--help` flag, which every command accepts.
 pub(crate) const HELP: &Flag = &Flag::new("help", Kind::Bool, "false", "help for ").shorthand('h');

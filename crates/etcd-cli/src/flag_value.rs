@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use etcd_config::duration;
 use etcd_config::number::{NumberError, parse_bool, parse_int, parse_uint};
-
-use crate::quote::quote;
+use etcd_input::quote;
 
 /// The type of a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

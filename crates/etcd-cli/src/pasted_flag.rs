@@ -1,6 +1,6 @@
 //! Recognizes a flag whose hyphens a word processor has replaced. It would be taken for a key or a value.
 
-use crate::quote::quote;
+use etcd_input::quote;
 
 /// The name of the flag that an argument looks like, if it begins with another dash than ASCII's.
 pub fn pasted_flag(argument: &str) -> Option<&str> {

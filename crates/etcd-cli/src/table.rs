@@ -3,8 +3,7 @@
 use comfy_table::{
     Cell, CellAlignment, ContentArrangement, ContentLineStyle, LineStyle, Table, TableStyle,
 };
-
-use crate::quote::printable;
+use etcd_input::printable;
 
 const MAX_COLUMNS: u16 = 120;
 /// A longer cell would fill more than a screen.

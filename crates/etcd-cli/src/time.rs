@@ -6,10 +6,11 @@ mod zone;
 #[cfg(test)]
 mod tests;
 
+use etcd_input::quote;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::{Failure, ParsedArgs, print_error, quote};
+use crate::{Failure, ParsedArgs, print_error};
 
 const ADVICE: &str =
     "is no time: write 10m, '2 hours ago', 09:41, '2026-12-28 09:41' or 2026-12-28T09:41:07Z";

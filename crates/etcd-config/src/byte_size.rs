@@ -1,5 +1,6 @@
 //! Numbers of bytes with a unit, such as `700MiB`, `4Gi` or `1GB`.
 
+use etcd_input::quote;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
@@ -8,7 +9,7 @@ pub(crate) const ADVICE: &str =
 
 /// Parses a size. A fraction needs a unit, and is rounded down to whole bytes.
 pub(crate) fn parse(text: &str) -> Result<u64, String> {
-    bytes(text).ok_or_else(|| format!("invalid size {text:?}"))
+    bytes(text).ok_or_else(|| format!("invalid size {}", quote(text)))
 }
 
 fn bytes(text: &str) -> Option<u64> {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use etcd_input::quote;
+
 /// The largest magnitude that a duration can have, in nanoseconds (about 292 years).
 const MAX_NANOS: u128 = 1 << 63;
 
@@ -10,7 +12,7 @@ const MAX_FRACTION_DIGITS: usize = 18;
 
 /// Parses a signed duration into nanoseconds. The error is etcd's message.
 pub fn parse(text: &str) -> Result<i64, String> {
-    let invalid = || format!("time: invalid duration {text:?}");
+    let invalid = || format!("time: invalid duration {}", quote(text));
     let (negative, mut rest) = match text.as_bytes() {
         [b'-', ..] => (true, &text[1..]),
         [b'+', ..] => (false, &text[1..]),
@@ -35,10 +37,11 @@ pub fn parse(text: &str) -> Result<i64, String> {
         let end = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
         let (unit, after) = after.split_at(end);
         if unit.is_empty() {
-            return Err(format!("time: missing unit in duration {text:?}"));
+            return Err(format!("time: missing unit in duration {}", quote(text)));
         }
-        let unit_nanos = unit_nanos(unit)
-            .ok_or_else(|| format!("time: unknown unit {unit:?} in duration {text:?}"))?;
+        let unit_nanos = unit_nanos(unit).ok_or_else(|| {
+            format!("time: unknown unit {} in duration {}", quote(unit), quote(text))
+        })?;
         total = part_nanos(whole, fraction, unit_nanos)
             .map(|part| total + part)
             .filter(|sum| *sum <= MAX_NANOS)

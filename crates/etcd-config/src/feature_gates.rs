@@ -1,5 +1,6 @@
 //! Feature gates: switches for alpha and beta features, written as `Name=true,Other=false`.
 
+use etcd_input::quote;
 use serde::Serialize;
 
 use crate::number::parse_bool;
@@ -178,7 +179,7 @@ fn assignments(text: &str) -> Result<Vec<(&str, bool)>, String> {
             None => return Err(format!("missing bool value for {}", item.trim())),
         };
         let enabled = parse_bool(value).ok_or_else(|| {
-            let reason = format!("strconv.ParseBool: parsing {value:?}: invalid syntax");
+            let reason = format!("strconv.ParseBool: parsing {}: invalid syntax", quote(value));
             format!("invalid value of {name}={value}, err: {reason}")
         })?;
         assigned.push((name, enabled));

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use etcd_input::quote;
 use etcd_url::SyntaxError;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -106,7 +107,7 @@ fn error_text(error: &etcd_url::Error, text: &str) -> String {
     let etcd_url::Error::Syntax { reason, .. } = error else { return error.to_string() };
     match reason {
         SyntaxError::ControlCharacter => {
-            format!("URL must not contain control characters: {text:?}")
+            format!("URL must not contain control characters: {}", quote(text))
         }
         SyntaxError::Port(port) => invalid_port(port.trim_start_matches(':'), text),
         SyntaxError::HostCharacter(_) | SyntaxError::MissingBracket => {
@@ -117,7 +118,7 @@ fn error_text(error: &etcd_url::Error, text: &str) -> String {
 }
 
 fn invalid_port(port: &str, text: &str) -> String {
-    format!("invalid port {port:?} in URL: {text}")
+    format!("invalid port {} in URL: {text}", quote(port))
 }
 
 #[cfg(test)]

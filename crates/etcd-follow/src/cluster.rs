@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use etcd_input::quote;
 use etcd_membership::{ClusterId, InitialCluster, Members, PeerUrls, cluster_id};
 use etcd_migration::LocalMember;
 
@@ -73,7 +74,7 @@ impl NewCluster {
         let local_members = names.into_iter().map(|name| {
             let is_valid_name = !name.contains('/') && !matches!(name, "" | "." | ".." | "member");
             if !is_alone && !is_valid_name {
-                let reason = format!("{name:?} is not a valid directory name: give --name");
+                let reason = format!("{} is not a valid directory name: give --name", quote(name));
                 return Err(Error::Options(reason));
             }
             let member = members.iter().find(|member| member.name == name);

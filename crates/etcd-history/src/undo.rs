@@ -13,7 +13,7 @@ pub(super) mod report;
 
 use std::path::PathBuf;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, time};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, quote, time};
 use etcd_client_core::key_range::NUL;
 use etcd_console::confirmation::confirm;
 use etcd_console::{Command, KEY_VALUE, Result, run};
@@ -130,7 +130,8 @@ impl Source {
             Source::Snapshot(ref path) => {
                 let (revision, values) = snapshot_file::read(path, keys, Memory::UNBOUNDED)?;
                 print_error(&format!(
-                    "Taking {keys} back to the snapshot {path:?} of revision {revision}.\n"
+                    "Taking {keys} back to the snapshot {} of revision {revision}.\n",
+                    quote(path.as_os_str().as_encoded_bytes())
                 ));
                 (values, Some(revision), false)
             }

@@ -1,4 +1,4 @@
-//! Reads the files and the input that users give, within a bound.
+//! Reads the files and the input that users give, within a bound, and quotes their text for messages.
 //!
 //! Never in this crate: the meaning of a file, a member's own data.
 //!
@@ -7,7 +7,9 @@
 mod bounded;
 mod text;
 mod password;
+mod quote;
 
 pub use bounded::{MAX_FILE_BYTES, read_file, read_line, read_to_end};
 pub use password::{MAX_PASSWORD_BYTES, read_password};
+pub use quote::{is_printable, printable, quote, quote_list};
 pub use text::{NotText, decode, decoder, read_text};

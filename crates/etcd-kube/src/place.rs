@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use etcd_input::printable;
+
 use crate::resource::{BUILT_IN, Resource};
 
 /// The parts of a key of the form `PREFIX/DIRECTORY[/NAMESPACE]/NAME`.
@@ -95,7 +97,7 @@ impl<'k> Place<'k> {
 /// Its arguments, as printable text.
 impl fmt::Display for Place<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.arguments().join(" ").escape_debug().fmt(f)
+        printable(&self.arguments().join(" ")).fmt(f)
     }
 }
 

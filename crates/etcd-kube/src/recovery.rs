@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use etcd_input::printable;
+
 use crate::object::Object;
 use crate::place::Place;
 use crate::resource::Resource;
@@ -119,11 +121,8 @@ impl Recovery {
         }
         let [namespace, name] =
             ["namespace", "name"].map(|it| before.text(&format!("/spec/claimRef/{it}")));
-        let claim = format!(
-            "persistentvolumeclaim/{} -n {}",
-            name.escape_debug(),
-            namespace.escape_debug()
-        );
+        let claim =
+            format!("persistentvolumeclaim/{} -n {}", printable(name), printable(namespace));
         let is_erased = before.text(RECLAIM_POLICY) != "Retain";
         let now = volume
             .now

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use etcd_input::printable;
 use serde_json::Value;
 
 use crate::object::Object;
@@ -122,7 +123,7 @@ impl Address {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Address::ClusterIp(ip) => write!(f, "the cluster IP {}", ip.escape_debug()),
+            Address::ClusterIp(ip) => write!(f, "the cluster IP {}", printable(ip)),
             Address::NodePort(port) => write!(f, "the node port {port}"),
         }
     }

@@ -1,5 +1,7 @@
 //! Errors in the initial cluster, in changes of the member set, and in its records.
 
+use etcd_input::quote;
+
 use crate::MemberId;
 
 /// An error of the membership. The texts are etcd's, as programs match on them.
@@ -30,10 +32,10 @@ pub enum Error {
     #[error("{0}")]
     InvalidUrls(String),
     /// An id that is not hexadecimal text of at most 64 bits.
-    #[error("invalid id {0:?}")]
+    #[error("invalid id {}", quote(.0))]
     InvalidId(String),
     /// `--initial-cluster` does not name the member that starts.
-    #[error("couldn't find local name {0:?} in the initial cluster configuration")]
+    #[error("couldn't find local name {} in the initial cluster configuration", quote(.0))]
     LocalNameMissing(String),
     /// Two entries of `--initial-cluster` are the same URL.
     #[error("initial cluster {0} has duplicate url")]

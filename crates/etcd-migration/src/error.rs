@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use etcd_input::quote;
+
 /// A conversion error. The original data are unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -29,7 +31,7 @@ pub enum Error {
         source: io::Error,
     },
     /// No member has this name or id.
-    #[error("no member {wanted:?}: the cluster has {members}")]
+    #[error("no member {}: the cluster has {members}", quote(.wanted))]
     UnknownMember {
         /// The requested name or id.
         wanted: String,

@@ -14,6 +14,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use etcd_apply::Version;
+use etcd_input::quote;
 use etcd_membership::{MemberId, Members};
 use etcd_proto::{raftpb, walpb};
 use etcd_raft::{Applied, Entry, HardState, Identity, LogImport, Position};
@@ -226,10 +227,11 @@ impl EtcdDirectory {
             let entry = read(&log, index, &self.paths)?;
             if let Some(user) = trial.apply(Position { term, index }, &entry)? {
                 let reason = format!(
-                    "etcd may have acknowledged this txn of the user {user:?}, which lacks a permission that \
+                    "etcd may have acknowledged this txn of the user {}, which lacks a permission that \
                      etcd-rust demands, and its database does not have the txn yet. Start etcd once more on \
                      all members, put any key, and stop it. If the other members are migrated already, empty \
-                     this data directory instead, and let the member rejoin"
+                     this data directory instead, and let the member rejoin",
+                    quote(user)
                 );
                 return Err(unreadable(&self.paths, index, &reason));
             }

@@ -10,6 +10,7 @@ use etcd_bootstrap::{Error, blocking};
 use etcd_budget::Rate;
 use etcd_config::{Limits, LimitsFile};
 use etcd_gateway::AppState;
+use etcd_input::{quote, quote_list};
 use etcd_metrics::families;
 use etcd_proto::etcdserverpb::{FileQuotas, PrefixLimit, TenantLimits, UserLimit, UserRates};
 use prost::Message as _;
@@ -106,7 +107,8 @@ impl LocalLimits {
         let names = prefixes.chain(self.file.users.iter().map(|it| it.name.as_str().into()));
         let names: Vec<_> = names.filter(|name| name.contains('*')).collect();
         if !names.is_empty() {
-            tracing::warn!(?names, "the limits file has no wildcards: * matches only itself");
+            let names = quote_list(names.iter().map(|name| name.as_bytes()));
+            tracing::warn!(%names, "the limits file has no wildcards: * matches only itself");
         }
     }
 
@@ -148,12 +150,14 @@ fn read(path: &Path) -> Result<TenantLimits, String> {
 fn convert(file: LimitsFile) -> Result<TenantLimits, String> {
     if let Some((name, _)) = file.users.iter().find(|(_, user)| user.has_rights()) {
         return Err(format!(
-            "user {name:?} has permissions, which only `etcdctl tenant apply` sets"
+            "user {} has permissions, which only `etcdctl tenant apply` sets",
+            quote(name)
         ));
     }
     if let Some((name, _)) = file.users.iter().find(|(_, user)| user.max_leases.is_some()) {
         return Err(format!(
-            "user {name:?} has max-leases, which only `etcdctl tenant apply` sets"
+            "user {} has max-leases, which only `etcdctl tenant apply` sets",
+            quote(name)
         ));
     }
     let signed = |limit: Option<u64>| i64::try_from(limit.unwrap_or(0)).unwrap_or(i64::MAX);

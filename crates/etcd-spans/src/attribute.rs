@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use etcd_input::quote;
 use opentelemetry::KeyValue;
 
 /// Longer keys are cut off, as spans stay in memory until they are exported.
@@ -69,7 +70,7 @@ impl fmt::Display for Attribute {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}=", self.name)?;
         match &self.value {
-            Value::Text(text) => write!(f, "{text:?}"),
+            Value::Text(text) => f.write_str(&quote(text)),
             Value::Number(number) => write!(f, "{number}"),
             Value::Flag(flag) => write!(f, "{flag}"),
         }

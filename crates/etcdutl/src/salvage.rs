@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use etcd_cli::{Failure, ParsedArgs, shell_word};
+use etcd_cli::{Failure, ParsedArgs, quote, shell_word};
 use etcd_migration::{Authentication, DamageReport, DataPaths};
 
 use crate::arguments::{member_flag, path};
@@ -25,7 +25,9 @@ pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<Recovered, Failure> {
         "" => Authentication::Unchanged,
         "on" => Authentication::On,
         "off" => Authentication::Off,
-        other => return Err(Failure::error(format!("--auth must be on or off, not {other:?}"))),
+        other => {
+            return Err(Failure::error(format!("--auth must be on or off, not {}", quote(other))));
+        }
     };
     let report = etcd_migration::salvage(&paths(parsed), Path::new(&target), authentication)?;
     let lines = lines(&report);
@@ -44,8 +46,9 @@ fn paths(parsed: &ParsedArgs) -> DataPaths {
 }
 
 fn lines(report: &DamageReport) -> String {
-    let lost = report.lost_values.iter().map(|(key, revision)| {
-        format!("lost: \"{}\" at revision {revision}\n", key.escape_ascii())
-    });
+    let lost = report
+        .lost_values
+        .iter()
+        .map(|(key, revision)| format!("lost: {} at revision {revision}\n", quote(key)));
     report.findings.iter().map(|finding| format!("{finding}\n")).chain(lost).collect()
 }

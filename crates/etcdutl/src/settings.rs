@@ -12,7 +12,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use etcd_cli::{Failure, ParsedArgs, shell_word};
+use etcd_cli::{Failure, ParsedArgs, quote, shell_word};
 use etcd_config::{Action, InitialClusterState, ServerConfig};
 use etcd_migration::{DataPaths, Recovery, known_peers};
 use etcd_recovery::Host;
@@ -48,7 +48,8 @@ impl Settings {
             parsed.arguments.split_at(parsed.separator.unwrap_or(parsed.arguments.len()));
         match own.get(most) {
             Some(surplus) => Err(Failure::bad_arguments(format!(
-                "unexpected argument {surplus:?}: the member's flags come after --"
+                "unexpected argument {}: the member's flags come after --",
+                quote(surplus)
             ))),
             None => Ok((own, Settings::adopt(parsed, flags)?)),
         }

@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 use std::{env, thread};
 
-use etcd_cli::{Failure, ParsedArgs, shell_word};
+use etcd_cli::{Failure, ParsedArgs, quote, shell_word};
 use etcd_membership::InitialCluster;
 use etcd_migration::DataPaths;
 use etcd_recovery::{AuthState, DataCopy, Options, Plan, Situation, Task};
@@ -50,7 +50,7 @@ pub(crate) fn options(parsed: &ParsedArgs) -> Options {
 fn running_cluster() -> Result<DataCopy, Failure> {
     let text = env::var(RUNNING_CLUSTER).unwrap_or_default();
     let invalid =
-        |_| Failure::bad_arguments(format!("{RUNNING_CLUSTER}: {text:?} has no revisions"));
+        |_| Failure::bad_arguments(format!("{RUNNING_CLUSTER}: {} has no revisions", quote(&text)));
     let mut words = text.split_whitespace();
     let revision = words.next().map_or(Ok(0), str::parse).map_err(invalid)?;
     let auth = words.next().map(str::parse::<u64>).transpose().map_err(invalid)?;

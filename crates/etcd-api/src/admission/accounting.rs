@@ -7,6 +7,7 @@ use etcd_apply::Views;
 use etcd_auth::{Right, TokenKind};
 use etcd_budget::{Budget, Client, Cost, Counted, OverRate, Pool, Reservation};
 use etcd_grpc::response_body::Held;
+use etcd_input::quote;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
 use crate::call::caller::Caller;
@@ -100,9 +101,9 @@ impl Admission {
                 let cause = "a prefix of the key has a rate".to_owned();
                 return Error::RateLimited(Box::new(RateRefusal { cause, retry_after: None }));
             }
-            Some(prefix) => format!("prefix {prefix:?} has {name} {value}"),
+            Some(prefix) => format!("prefix {} has {name} {value}", quote(prefix)),
             None if user.user.is_empty() => format!("this host has {name} {value}"),
-            None => format!("user {:?} has {name} {value}", user.user),
+            None => format!("user {} has {name} {value}", quote(&user.user)),
         };
         Error::RateLimited(Box::new(RateRefusal { cause, retry_after: Some(retry_after) }))
     }

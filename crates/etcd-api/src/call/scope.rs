@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use etcd_auth::{Refusal, Store};
+use etcd_input::quote;
 use etcd_namespace::{Keyed, Namespace};
 
 /// The most bytes of prefixes in a command that do not count against `--max-request-bytes`.
@@ -64,7 +65,7 @@ impl Scope {
     /// Removes the prefix from the text of an error. A refusal of the applier is the same for all callers, so this
     /// works on the text.
     pub(crate) fn hide_prefix(&self, text: &str) -> String {
-        let damaged = format!("{BEFORE_DAMAGED_KEY}{}", self.prefix.as_bytes().escape_ascii());
+        let damaged = format!("{BEFORE_DAMAGED_KEY}{}", self.escaped_prefix());
         let text = text.replace(&damaged, BEFORE_DAMAGED_KEY);
         self.hide_limited_prefix(&text).unwrap_or(text)
     }
@@ -73,13 +74,18 @@ impl Scope {
     fn hide_limited_prefix(&self, text: &str) -> Option<String> {
         let (before, rest) = text.split_once(BEFORE_LIMITED_PREFIX)?;
         let (limited, after) = rest.rsplit_once(AFTER_LIMITED_PREFIX)?;
-        let quoted = format!("{:?}", self.prefix);
-        let subject = match limited.strip_prefix(&quoted[1..quoted.len() - 1]) {
+        let subject = match limited.strip_prefix(&self.escaped_prefix()) {
             Some("") => "the keyspace".to_owned(),
             Some(inside) => format!("prefix \"{inside}\""),
             None => "a prefix around the keyspace".to_owned(),
         };
         Some(format!("{before}{subject} has {after}"))
+    }
+
+    /// The prefix as a text has it between quotes.
+    fn escaped_prefix(&self) -> String {
+        let quoted = quote(&self.prefix);
+        quoted[1..quoted.len() - 1].to_owned()
     }
 }
 
@@ -100,13 +106,13 @@ mod tests {
         for prefix in ["/c/17/", "/c/\"é'\n\" has /"] {
             let scope = Scope::new(prefix, 0);
             let quota = |limited: &str| {
-                scope.hide_prefix(&format!("etcdserver: prefix {limited:?} has max-keys 3"))
+                scope.hide_prefix(&format!("etcdserver: prefix {} has max-keys 3", quote(limited)))
             };
             assert_eq!(quota(prefix), "etcdserver: the keyspace has max-keys 3");
             assert_eq!(quota(&format!("{prefix}a/")), "etcdserver: prefix \"a/\" has max-keys 3");
             assert_eq!(quota("/c/"), "etcdserver: a prefix around the keyspace has max-keys 3");
 
-            let lost = |key: &str| format!("; the value of \"{}\"", key.as_bytes().escape_ascii());
+            let lost = |key: &str| format!("; the value of {}", quote(key));
             let damage = lost(&format!("{prefix}a")) + &lost(&format!("{prefix}b"));
             assert_eq!(scope.hide_prefix(&damage), lost("a") + &lost("b"));
 

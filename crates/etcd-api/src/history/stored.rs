@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use etcd_apply::{Authors, Error, Refusal, Views};
+use etcd_input::quote;
 use etcd_mvcc::{HistoryLimits, KeyRange, Kind, Revision, UnclearTime};
 use etcd_proto::historypb::{
     Author, Change, ChangesRequest, ChangesResponse, Gap, RevisionAtResponse,
@@ -64,7 +65,7 @@ pub(super) fn changes(
 
 fn damaged_revision(lost: &etcd_mvcc::Event) -> ChangesResponse {
     let revision = lost.revision.main;
-    let reason = format!("damaged: the value of \"{}\" is lost", lost.key.escape_ascii());
+    let reason = format!("damaged: the value of {} is lost", quote(&lost.key));
     ChangesResponse {
         gap: Some(Gap { first_revision: revision, last_revision: revision, reason }),
         next_revision: revision + 1,

@@ -103,7 +103,7 @@ impl SamplesFile {
         let path = self.path.clone();
         let loaded = spawn_blocking(move || RevisionSamples::load(&path)).await;
         loaded.unwrap_or_else(|error| Err(io::Error::other(error))).unwrap_or_else(|error| {
-            tracing::warn!(path = ?self.path, %error, "cannot read the samples of auto compaction");
+            tracing::warn!(path = %self.path.display(), %error, "cannot read the samples of auto compaction");
             RevisionSamples::default()
         })
     }
@@ -113,7 +113,7 @@ impl SamplesFile {
         // The task fails only while the member stops.
         let Ok(saved) = spawn_blocking(move || samples.save(&path)).await else { return };
         if let (Err(error), false) = (&saved, self.has_failed) {
-            tracing::warn!(path = ?self.path, %error, "cannot save the samples of auto compaction");
+            tracing::warn!(path = %self.path.display(), %error, "cannot save the samples of auto compaction");
         }
         self.has_failed = saved.is_err();
     }

@@ -3,6 +3,7 @@
 use etcd_apply::Views;
 use etcd_auth::{Identity, lease_owner};
 use etcd_grpc::deadline::Deadline;
+use etcd_input::quote;
 
 use crate::Error;
 use crate::authorization::authorizer::Authorizer;
@@ -53,7 +54,8 @@ pub(super) fn check_room(views: &Views, caller: &Identity) -> Result<(), Error> 
         return Ok(());
     }
     let cause = format!(
-        "the store is nearly full, and the leases of user {user:?} take {bytes} bytes, of {tenth} allowed"
+        "the store is nearly full, and the leases of user {} take {bytes} bytes, of {tenth} allowed",
+        quote(user)
     );
     Err(Error::TooManyLeases(cause.into()))
 }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use etcd_apply::Views;
 use etcd_auth::Right;
 use etcd_grpc::deadline::Deadline;
+use etcd_input::quote;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{PrefixUse, PutRequest, TxnRequest};
 
@@ -77,8 +78,8 @@ impl ExcessHistory {
         writer.admission.budget().report("prefix-history", &writer.admission.client(caller));
         writer.admission.record_cost(caller, "Refused", &self.key, bytes);
         let cause = format!(
-            "the store is nearly full, and prefix {:?} has {} bytes of history, of {} allowed",
-            String::from_utf8_lossy(&self.usage.prefix),
+            "the store is nearly full, and prefix {} has {} bytes of history, of {} allowed",
+            quote(&self.usage.prefix),
             self.usage.history_bytes,
             self.max_bytes,
         );

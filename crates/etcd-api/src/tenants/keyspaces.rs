@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_apply::CommandResponse;
+use etcd_input::quote;
 use etcd_proto::MIN_KEYSPACE_RETENTION_SECONDS;
 use etcd_proto::etcdserverpb::tenant_keyspace_request::Action;
 use etcd_proto::etcdserverpb::{CommandAdditions, TenantKeyspaceRequest, TenantKeyspaceResponse};
@@ -37,7 +38,7 @@ impl TenantService {
         if is_first && self.0.retention < MIN_RETENTION {
             return Err(Status::failed_precondition(SHORT_RETENTION));
         }
-        let prefix = request.prefix.clone();
+        let prefix = quote(&request.prefix);
         let change = describe(&request);
         let command = CommandAdditions { keyspace_change: Some(request), ..Default::default() };
         let reply = self.propose(command.encode_to_vec().into(), &caller, deadline).await?;
@@ -46,7 +47,7 @@ impl TenantService {
         };
         if let Some(change) = change {
             let client = admission.client(&caller);
-            tracing::info!(%client, ?prefix, change, "changed a keyspace");
+            tracing::info!(%client, %prefix, change, "changed a keyspace");
         }
         let revision = response.header.unwrap_or_default().revision;
         let header = Some(headers.header(revision));
@@ -62,7 +63,7 @@ fn may_create(request: &TenantKeyspaceRequest) -> bool {
 /// The change for the log. Grants are too many, and each member logs a bump itself.
 fn describe(request: &TenantKeyspaceRequest) -> Option<String> {
     match request.action.as_ref()? {
-        Action::Assign(user) => Some(format!("assign to user {:?}", user.name)),
+        Action::Assign(user) => Some(format!("assign to user {}", quote(&user.name))),
         Action::Close(_) => Some("close".to_owned()),
         Action::OpenEpoch(_) => Some("open".to_owned()),
         Action::Remove(_) => Some("remove".to_owned()),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use etcd_apply::NEWEST_RULES;
 use etcd_grpc::deadline::Deadline;
+use etcd_input::printable;
 use etcd_membership::Member;
 use etcd_proto::etcdserverpb::limits_files_client::LimitsFilesClient;
 use etcd_proto::etcdserverpb::limits_files_server::LimitsFiles;
@@ -119,6 +120,6 @@ fn connect(own: &Components, member: &Member) -> Result<LimitsFilesClient<Channe
 fn name(member: &Member) -> String {
     match member.name.as_str() {
         "" => member.id.to_string(),
-        name => name.escape_debug().to_string(),
+        name => printable(name),
     }
 }

@@ -1,6 +1,7 @@
 //! Logs changes of users and roles with etcd's messages, and with the user who made them.
 
 use etcd_auth::Store;
+use etcd_input::quote_list;
 
 use crate::auth::AuthCommand;
 
@@ -25,7 +26,8 @@ impl<'c> AuthLog<'c> {
                 tracing::$level!(requested_by = caller, index, $($fields)*)
             };
         }
-        let (old, new) = (self.roles, roles(self.command, store));
+        let old = quote_list(self.roles);
+        let new = quote_list(roles(self.command, store));
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         match self.command {
             C::Enable if self.was_enabled => {
@@ -35,21 +37,21 @@ impl<'c> AuthLog<'c> {
             C::Disable if self.was_enabled => log!(info, "disabled authentication"),
             C::UserAdd(user) => log!(info, user_name = user.name, "added a user"),
             C::UserDelete(user) => {
-                log!(info, user_name = user.name, user_roles = ?old, "deleted a user")
+                log!(info, user_name = user.name, user_roles = %old, "deleted a user")
             }
             C::UserChangePassword(user) => {
-                log!(info, user_name = user.name, user_roles = ?old, "changed a password of a user")
+                log!(info, user_name = user.name, user_roles = %old, "changed a password of a user")
             }
             C::UserGrantRole(grant) if old == new => log!(
-                warn, user_name = grant.user, user_roles = ?old, duplicate_role_name = grant.role,
+                warn, user_name = grant.user, user_roles = %old, duplicate_role_name = grant.role,
                 "ignored grant role request to a user"
             ),
             C::UserGrantRole(grant) => log!(
-                info, user_name = grant.user, user_roles = ?new, added_role_name = grant.role,
+                info, user_name = grant.user, user_roles = %new, added_role_name = grant.role,
                 "granted a role to a user"
             ),
             C::UserRevokeRole(revoke) => log!(
-                info, user_name = revoke.name, old_user_roles = ?old, new_user_roles = ?new,
+                info, user_name = revoke.name, old_user_roles = %old, new_user_roles = %new,
                 revoked_role_name = revoke.role, "revoked a role from a user"
             ),
             C::RoleAdd(role) => log!(info, role_name = role.name, "created a role"),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_budget::PrefixMap;
+use etcd_input::quote;
 use etcd_mvcc::{KeyRange, Measure, Reader};
 use etcd_proto::etcdserverpb::{PrefixLimit, PutRequest, TenantLimits};
 use etcd_storage::{Batch, Storage};
@@ -108,8 +109,7 @@ impl QuotaTracker {
         for (prefix, growth) in growths {
             if let Some((name, max)) = growth.exceeded() {
                 growth.account.note_refusal(time_micros / MICROS_PER_SECOND);
-                let prefix = String::from_utf8_lossy(prefix);
-                let cause = format!("prefix {prefix:?} has {name} {max}");
+                let cause = format!("prefix {} has {name} {max}", quote(prefix));
                 return Err(Refusal::PrefixQuota(cause.into()).into());
             }
         }

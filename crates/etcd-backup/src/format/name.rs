@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use etcd_input::quote;
+
 use crate::Error;
 
 /// One past of one cluster: a folder of the archive.
@@ -142,7 +144,10 @@ impl FromStr for TimelineId {
             Some(TimelineId { owner, fork: fork.parse().ok()? })
         });
         parsed.filter(|id| id.to_string() == text).ok_or_else(|| {
-            Error::Options(format!("{text:?} is no timeline: `etcdutl backup describe` lists them"))
+            Error::Options(format!(
+                "{} is no timeline: `etcdutl backup describe` lists them",
+                quote(text)
+            ))
         })
     }
 }

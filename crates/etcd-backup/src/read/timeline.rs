@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::moment::format_time;
+use etcd_input::quote;
 use etcd_membership::ClusterId;
 use etcd_proto::backuppb::Point;
 use etcd_recovery::{AuthState, DataCopy, UsersHash};
@@ -356,7 +357,8 @@ fn listed_problems(catalog: &Catalog, missing: &BTreeSet<Name>) -> Vec<String> {
         problems.push(format!("{name} is missing: the newest changes have no complete base"));
     }
     let foreign = catalog.foreign.iter();
-    problems.extend(foreign.map(|name| format!("{name:?} is foreign: no backup has this name")));
+    problems
+        .extend(foreign.map(|name| format!("{} is foreign: no backup has this name", quote(name))));
     problems
 }
 

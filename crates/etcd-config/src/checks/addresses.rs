@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use etcd_input::quote;
+
 use crate::diagnostic::Diagnostic;
 use crate::sections::process::DEV;
 use crate::settings::Settings;
@@ -36,7 +38,7 @@ pub(super) fn reachable(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) 
         let urls = settings.urls(name);
         for url in urls.iter().filter(|url| is_hostless(url)) {
             let all = url::join(&urls);
-            let message = format!("--{name} {all:?} {form} (unexpected empty host ({url}))");
+            let message = format!("--{name} {} {form} (unexpected empty host ({url}))", quote(all));
             let advice = "name the host at which others reach this member";
             diagnostics.push(settings.diagnostic(name, message, advice));
         }

@@ -1,5 +1,7 @@
 //! Checks of the bootstrap and discovery settings.
 
+use etcd_input::quote;
+
 use crate::diagnostic::Diagnostic;
 use crate::settings::Settings;
 
@@ -20,7 +22,7 @@ pub(super) fn cluster_state(settings: &Settings, diagnostics: &mut Vec<Diagnosti
     let name = "initial-cluster-state";
     let state = settings.text(name);
     if !["new", "existing"].contains(&state.as_str()) {
-        let message = format!("unexpected clusterState {state:?}");
+        let message = format!("unexpected clusterState {}", quote(state));
         diagnostics.push(settings.diagnostic(name, message, "write new or existing"));
     }
 }

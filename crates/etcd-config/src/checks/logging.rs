@@ -1,5 +1,7 @@
 //! Checks of the log settings.
 
+use etcd_input::quote;
+
 use crate::diagnostic::Diagnostic;
 use crate::sections::logging::{LogLevel, LogOutput};
 use crate::sections::rotation::LogRotation;
@@ -11,7 +13,7 @@ pub(super) fn logger(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let message = match settings.text(name).as_str() {
         "zap" => return,
         "capnslog" => "--logger=capnslog is removed in v3.5".to_owned(),
-        logger => format!("unknown logger option {logger:?}"),
+        logger => format!("unknown logger option {}", quote(logger)),
     };
     diagnostics.push(settings.diagnostic(name, message, "write zap or leave it out"));
 }
@@ -37,7 +39,7 @@ pub(super) fn outputs(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
         rotation(settings, &outputs, diagnostics);
     }
     if outputs.len() > 1 && outputs.contains(&LogOutput::Journal) {
-        let listed: Vec<String> = texts.iter().map(|text| format!("{text:?}")).collect();
+        let listed: Vec<String> = texts.iter().map(quote).collect();
         let message = format!(
             "running with systemd/journal but other '--log-outputs' values ([{}]) are configured \
              with 'default'; override 'default' value with something else",

@@ -1,5 +1,7 @@
 //! Checks of the TLS settings that do not need to read any file.
 
+use etcd_input::quote;
+
 use crate::diagnostic::Diagnostic;
 use crate::sections::security::TlsVersion;
 use crate::settings::Settings;
@@ -66,7 +68,7 @@ pub(super) fn cipher_suites(settings: &Settings, diagnostics: &mut Vec<Diagnosti
     let name = "cipher-suites";
     for suite in settings.texts(name) {
         if !CIPHER_SUITES.contains(&suite.as_str()) {
-            let message = format!("unexpected TLS cipher suite {suite:?}");
+            let message = format!("unexpected TLS cipher suite {}", quote(suite));
             let advice = "write names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
             diagnostics.push(settings.diagnostic(name, message, advice));
         }
@@ -118,9 +120,7 @@ pub(super) fn allowed_names(settings: &Settings, diagnostics: &mut Vec<Diagnosti
     let name = "peer-cert-allowed-hostname";
     let (cns, hostnames) = (settings.texts("peer-cert-allowed-cn"), settings.texts(name));
     if !cns.is_empty() && !hostnames.is_empty() && has_certificate(settings, "peer-") {
-        let quoted = |texts: &[String]| {
-            texts.iter().map(|text| format!("{text:?}")).collect::<Vec<String>>().join(" ")
-        };
+        let quoted = |texts: &[String]| texts.iter().map(quote).collect::<Vec<String>>().join(" ");
         let message = format!(
             "AllowedCNs and AllowedHostnames are mutually exclusive (cns=[{}], hostnames=[{}])",
             quoted(&cns),

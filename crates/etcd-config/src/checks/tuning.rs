@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use etcd_input::quote;
+
 use crate::diagnostic::Diagnostic;
 use crate::duration;
 use crate::feature_gates::FeatureGates;
@@ -55,7 +57,7 @@ pub(super) fn compaction_mode(settings: &Settings, diagnostics: &mut Vec<Diagnos
     let message = match settings.text(name).as_str() {
         "periodic" | "revision" => return,
         "" => format!("undefined {name}"),
-        mode => format!("unknown {name} {mode:?}"),
+        mode => format!("unknown {name} {}", quote(mode)),
     };
     diagnostics.push(settings.diagnostic(name, message, "write periodic or revision"));
 }

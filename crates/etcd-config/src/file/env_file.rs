@@ -11,6 +11,8 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
+use etcd_input::quote;
+
 use crate::diagnostic::Position;
 
 /// One `NAME=value`.
@@ -123,7 +125,7 @@ impl Scanner<'_> {
                 Some('\n' | '\r') | None => {
                     return Err(BadLine {
                         position,
-                        message: format!("expected NAME=value, found {:?}", name.trim_end()),
+                        message: format!("expected NAME=value, found {}", quote(name.trim_end())),
                         advice: "put a # before a heading or a comment",
                     });
                 }
@@ -139,7 +141,7 @@ impl Scanner<'_> {
         if name.is_empty() || !name.chars().all(plain) || name.starts_with(char::is_numeric) {
             return Err(BadLine {
                 position,
-                message: format!("{name:?} is not a valid variable name"),
+                message: format!("{} is not a valid variable name", quote(name)),
                 advice: "use only letters, digits and _",
             });
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
+use etcd_input::quote;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -65,7 +66,10 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for UniqueKeys<V> {
             if key == MERGE_KEY {
                 merged.extend(map.next_value::<Merged<UniqueKeys<V>>>()?.0);
             } else if self.0.insert(key.clone(), map.next_value()?).is_some() {
-                return Err(A::Error::custom(format!("{key:?} is listed twice in the mapping")));
+                return Err(A::Error::custom(format!(
+                    "{} is listed twice in the mapping",
+                    quote(key)
+                )));
             }
         }
         for (key, value) in merged.into_iter().flat_map(|mapping| mapping.0) {

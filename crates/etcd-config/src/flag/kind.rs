@@ -1,5 +1,6 @@
 //! The value types of flags, and how each is parsed from a string and from YAML.
 
+use etcd_input::quote;
 use figment::value::{Empty, Value};
 
 use crate::byte_size;
@@ -82,7 +83,7 @@ impl Kind {
                 return Err("invalid value".to_owned());
             }
             Kind::QuotedChoice(allowed) if !allowed.contains(&text) => {
-                return Err(format!("invalid value {text:?}"));
+                return Err(format!("invalid value {}", quote(text)));
             }
             Kind::Choice(_) | Kind::QuotedChoice(_) => Value::from(text),
             Kind::Gates => {
@@ -198,7 +199,7 @@ fn parse_uint32(text: &str) -> Result<u64, String> {
             NumberError::Syntax => "invalid syntax",
             NumberError::Range => "value out of range",
         };
-        format!("strconv.ParseUint: parsing {text:?}: {reason}")
+        format!("strconv.ParseUint: parsing {}: {reason}", quote(text))
     })
 }
 
@@ -273,7 +274,7 @@ fn describe(value: &Value) -> String {
     match value {
         Value::Dict(..) => "a mapping".to_owned(),
         Value::Array(..) => "a list".to_owned(),
-        Value::String(_, text) => format!("the text {text:?}"),
+        Value::String(_, text) => format!("the text {}", quote(text)),
         other => text_of(other).unwrap_or_default(),
     }
 }

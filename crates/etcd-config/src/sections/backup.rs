@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use etcd_input::quote;
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
@@ -47,7 +48,8 @@ impl Backup {
         let allowed = Duration::from_millis(1)..=Duration::from_secs(3600);
         let parsed = parse_with_days(interval).filter(|it| allowed.contains(it));
         Ok((
-            parsed.ok_or(format!("invalid --backup-interval {interval:?}: write 1ms to 1h"))?,
+            parsed
+                .ok_or(format!("invalid --backup-interval {}: write 1ms to 1h", quote(interval)))?,
             parse_retention(retention)?,
         ))
     }
@@ -69,7 +71,8 @@ const DAYS: [(char, u32); 4] = [('y', 366), ('M', 31), ('w', 7), ('d', 1)];
 
 fn parse_retention(text: &str) -> Result<Duration, String> {
     parse_with_days(text).ok_or(format!(
-        "invalid --backup-retention {text:?}: write a duration such as 36h, 14d, 2w, 6M or 1y"
+        "invalid --backup-retention {}: write a duration such as 36h, 14d, 2w, 6M or 1y",
+        quote(text)
     ))
 }
 

@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use etcd_input::quote;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -129,7 +130,7 @@ impl TryFrom<String> for LogLevel {
             "dpanic" => LogLevel::Dpanic,
             "panic" => LogLevel::Panic,
             "fatal" => LogLevel::Fatal,
-            _ => return Err(format!("unrecognized level: {text:?}")),
+            _ => return Err(format!("unrecognized level: {}", quote(text))),
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Section Security: client and peer TLS, and HTTP access control.
 
+use etcd_input::quote;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::flag::Flag;
@@ -48,7 +49,10 @@ impl TlsVersion {
             "" => Ok(None),
             "TLS1.2" => Ok(Some(TlsVersion::Tls12)),
             "TLS1.3" => Ok(Some(TlsVersion::Tls13)),
-            _ => Err(format!("unexpected TLS version {text:?} (must be one of: TLS1.2, TLS1.3)")),
+            _ => Err(format!(
+                "unexpected TLS version {} (must be one of: TLS1.2, TLS1.3)",
+                quote(text)
+            )),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
+use etcd_input::quote;
 use figment::value::Value;
 
 use crate::diagnostic::{Diagnostic, Location};
@@ -137,8 +138,10 @@ impl Parser {
             Ok(value) => self.assignments.push(Assignment { flag, value, origin }),
             Err(reason) => {
                 let message = match flag.kind {
-                    Kind::Bool => format!("invalid boolean value {text:?} for -{name}: {reason}"),
-                    _ => format!("invalid value {text:?} for flag -{name}: {reason}"),
+                    Kind::Bool => {
+                        format!("invalid boolean value {} for -{name}: {reason}", quote(text))
+                    }
+                    _ => format!("invalid value {} for flag -{name}: {reason}", quote(text)),
                 };
                 self.report(name, message, flag.kind.advice());
             }
@@ -167,7 +170,7 @@ impl Parser {
         }
         if let Some(argument) = positional {
             let advice = "flags begin with -- and a boolean flag takes its value after =";
-            let message = format!("{argument:?} is not a valid flag");
+            let message = format!("{} is not a valid flag", quote(argument));
             return Err(Error::Invalid(vec![Diagnostic::new(Location::Default, message, advice)]));
         }
         if is_on(&self.assignments, VERSION) {

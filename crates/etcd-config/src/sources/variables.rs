@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
+use etcd_input::quote;
+
 use crate::diagnostic::{Diagnostic, Location};
 use crate::file::config_file::ConfigFile;
 use crate::file::env_file::{self, BadLine, Line};
@@ -133,7 +135,8 @@ impl Variables {
                     }
                     Err(reason) => {
                         let Variable { name, value, .. } = &variable;
-                        let message = format!("invalid value {value:?} for {name}: {reason}");
+                        let message =
+                            format!("invalid value {} for {name}: {reason}", quote(value));
                         let advice = flag.kind.advice();
                         self.diagnostics.push(Diagnostic::new(
                             self.location(&variable),

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use etcd_backup::{
     Archive, Moment, Origin, Sink, Target, Timeline, TimelineEnd, TimelineId, format_time, replay,
 };
+use etcd_input::quote;
 use etcd_migration::{AuthTables, Bootstrap, bump_state};
 use etcd_mvcc::Replica;
 use etcd_proto::backuppb::Record;
@@ -350,9 +351,9 @@ impl Restore<'_> {
         let closed = state.users.save(storage)?;
         if let Some(first) = closed.first() {
             self.progress.print(&format!(
-                "{} of the keyspaces, first {first:?}, will be closed, since this state is from within their restore, or \
+                "{} of the keyspaces, first {}, will be closed, since this state is from within their restore, or \
                  from before them. Once the cluster runs, `etcdctl doctor` says what to do",
-                closed.len()
+                closed.len(), quote(first)
             ));
         }
         if state.plan.bump > 0 {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use etcd_cli::{Failure, Flag, Kind, ParsedArgs, quote};
 use etcd_client_core::key_range::{NUL, prefix_end, with_prefix};
 use etcd_console::Result;
+use etcd_input::quote_list;
 
 /// The keys of a range, by etcd's conventions, that match a pattern.
 #[derive(Debug, Clone)]
@@ -45,8 +46,8 @@ impl Keys {
             _ => {
                 return Err(Failure::bad_arguments(format!(
                     "name a key, a key and a range end, one prefix with --prefix, or a pattern with \
-                     --match. The arguments are {:?}: a value with a space or a * needs quotes",
-                    args.arguments
+                     --match. The arguments are {}: a value with a space or a * needs quotes",
+                    quote_list(&args.raw_arguments)
                 )));
             }
         };

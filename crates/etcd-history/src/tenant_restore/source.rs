@@ -187,9 +187,10 @@ fn read_file(
     let place =
         if own.is_empty() { String::new() } else { format!("the keyspace {} of ", quote(own)) };
     print_error(&format!(
-        "Giving the keyspace {} the keys with the prefix {} in {place}the snapshot {path:?} of revision {revision}.\n",
+        "Giving the keyspace {} the keys with the prefix {} in {place}the snapshot {} of revision {revision}.\n",
         quote(&keyspace.prefix),
-        quote(prefix)
+        quote(prefix),
+        quote(path.as_os_str().as_encoded_bytes())
     ));
 
     let ids = target.lease_ids();

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use etcd_apply::Version;
+use etcd_input::quote;
 
 use crate::database::Database;
 use crate::{DataPaths, Error, files};
@@ -56,7 +57,9 @@ impl FromStr for EtcdVersion {
     fn from_str(text: &str) -> Result<EtcdVersion, String> {
         let version = Version::parse(text).or_else(|| Version::parse(&format!("{text}.0")));
         let version = version.filter(|it| (Self::OLDEST..=Self::NEWEST).contains(it));
-        version.map(EtcdVersion).ok_or_else(|| format!("{text:?} is none of 3.4, 3.5, 3.6 and 3.7"))
+        version
+            .map(EtcdVersion)
+            .ok_or_else(|| format!("{} is none of 3.4, 3.5, 3.6 and 3.7", quote(text)))
     }
 }
 

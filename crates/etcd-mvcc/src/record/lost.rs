@@ -1,6 +1,7 @@
 //! The records that storage has lost to damage.
 
 use bytes::Bytes;
+use etcd_input::quote;
 use etcd_storage::LostRow;
 
 use crate::record::Record;
@@ -46,6 +47,6 @@ pub(crate) fn with_remarks(mut error: Error, remarks: impl Iterator<Item = Strin
 }
 
 pub(crate) fn value_name(key: &[u8], revision: Revision) -> String {
-    let key = key[..key.len().min(SHOWN_BYTES_MAX)].escape_ascii();
-    format!("the value of \"{key}\" at revision {}", revision.main)
+    let key = quote(&key[..key.len().min(SHOWN_BYTES_MAX)]);
+    format!("the value of {key} at revision {}", revision.main)
 }

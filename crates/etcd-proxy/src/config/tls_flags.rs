@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use etcd_cli::{Kind, ParsedArgs};
+use etcd_cli::{Kind, ParsedArgs, quote};
 use etcd_transport::{ServerVerification, Tls, TlsVersion};
 
 use crate::config::Error;
@@ -204,7 +204,8 @@ fn version(flag: &str, text: &str) -> Result<Option<TlsVersion>, Error> {
         "TLS1.2" => Ok(Some(TlsVersion::Tls12)),
         "TLS1.3" => Ok(Some(TlsVersion::Tls13)),
         _ => Err(Error::Flags(format!(
-            "{flag} is invalid: unexpected TLS version {text:?} (must be one of: TLS1.2, TLS1.3)"
+            "{flag} is invalid: unexpected TLS version {} (must be one of: TLS1.2, TLS1.3)",
+            quote(text)
         ))),
     }
 }

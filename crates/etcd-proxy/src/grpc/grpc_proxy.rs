@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::config::{Error, GrpcProxyFlags, resolve_listen_address};
 use axum::Router;
+use etcd_cli::quote;
 use etcd_proto::etcdserverpb::MemberListResponse;
 use etcd_transport::{ClientListener, ListenOptions, Tls};
 use futures_util::FutureExt as _;
@@ -140,7 +141,10 @@ fn bind_metrics(given: &str, options: ListenOptions) -> Result<ClientListener, E
         }
         Some(_) => given.to_owned(),
         None => {
-            return Err(Error::Flags(format!("cannot parse {given:?}: --metrics-addr is a URL")));
+            return Err(Error::Flags(format!(
+                "cannot parse {}: --metrics-addr is a URL",
+                quote(given)
+            )));
         }
     };
     let listener = ClientListener::bind(ListenOptions { urls: vec![url], ..options })?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::config::{Endpoint, Error, GatewayFlags, resolve_listen_address};
+use etcd_cli::quote;
 use etcd_transport::{DialOptions, Dialer, Inbound, RelayListener, Tls};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -35,7 +36,8 @@ impl TcpProxy {
         let addresses: Vec<&str> = endpoints.iter().map(Endpoint::host_and_port).collect();
         for address in &addresses {
             let checked = dialer.check_url(&format!("http://{address}"));
-            checked.map_err(|_| Error::Flags(format!("error parsing endpoint {address:?}")))?;
+            checked
+                .map_err(|_| Error::Flags(format!("error parsing endpoint {}", quote(address))))?;
         }
         let listener = RelayListener::bind(resolve_listen_address(&flags.addresses.listen_addr)?)?;
         tracing::info!(endpoints = addresses.join(","), "ready to proxy client requests");

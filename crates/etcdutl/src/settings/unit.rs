@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use etcd_cli::Failure;
+use etcd_cli::{Failure, quote};
 use etcd_input::{MAX_FILE_BYTES, read_file};
 use rustix::process::{Gid, Uid, geteuid};
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_uid};
@@ -99,8 +99,9 @@ impl Unit {
                 "the unit {name} has {property}=, which hides where etcd's data are"
             ));
         }
-        exec_start::flags(command, &self.variables)
-            .ok_or_else(|| format!("the unit {name} runs {command:?}, which hides etcd's flags"))
+        exec_start::flags(command, &self.variables).ok_or_else(|| {
+            format!("the unit {name} runs {}, which hides etcd's flags", quote(command))
+        })
     }
 
     /// Whether this is one of its environment files.

@@ -6,6 +6,7 @@ use etcd_grpc::client_library::{
 };
 use etcd_grpc::future_watchers::{cancellation, is_beyond_recovery};
 use etcd_grpc::statuses::TOO_MANY_WATCHERS;
+use etcd_input::quote;
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
@@ -147,7 +148,10 @@ impl WatchCall {
         if let Err(limit) = self.share.add() {
             budget.report("user-watchers", &self.client);
             let user = &self.client.user;
-            return Err(format!("{TOO_MANY_WATCHERS}: user {user:?} has max-watchers {limit}"));
+            return Err(format!(
+                "{TOO_MANY_WATCHERS}: user {} has max-watchers {limit}",
+                quote(user)
+            ));
         }
         self.service.admission.record_usage(&self.caller, "Watch", &key, WATCHER_BYTES);
         let has_filter = |kind: FilterType| filters.contains(&(kind as i32));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
+use etcd_input::quote_list;
 use etcd_mvcc::Mvcc;
 use etcd_proto::authpb::{Role, User};
 use etcd_proto::leasepb::Lease;
@@ -30,7 +31,8 @@ pub(super) fn restore(storage: &Storage) -> Result<Vec<String>, etcd_mvcc::Error
     }
     if !lost.is_empty() {
         done.push(format!(
-            "these roles were lost, and are added again without permissions: {lost:?}"
+            "these roles were lost, and are added again without permissions: {}",
+            quote_list(&lost)
         ));
     }
     storage.commit(batch)?;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, quote};
 use etcd_client_core::Client;
 use etcd_client_core::key_range::NUL;
 use etcd_client_core::users::{ROOT, enable};
@@ -122,13 +122,16 @@ fn parse(json: &str) -> Result<Vec<Rights>> {
 
 fn application(user: String, mut entry: BTreeMap<String, Value>) -> Result<Rights, String> {
     if user.is_empty() || user == ROOT {
-        return Err(format!("no application can be called {user:?}"));
+        return Err(format!("no application can be called {}", quote(user)));
     }
     let keyspace = match entry.remove("keyspace") {
         None => None,
         Some(Value::String(prefix)) if !prefix.is_empty() && entry.is_empty() => Some(prefix),
         Some(_) => {
-            return Err(format!("the keyspace of {user:?} must be a prefix, and its only entry"));
+            return Err(format!(
+                "the keyspace of {} must be a prefix, and its only entry",
+                quote(user)
+            ));
         }
     };
     let mut list = |name| {
@@ -137,7 +140,7 @@ fn application(user: String, mut entry: BTreeMap<String, Value>) -> Result<Right
     };
     let permissions = permissions(&list("read")?, &list("readWrite")?);
     if let Some(unknown) = entry.keys().next() {
-        return Err(format!("{unknown:?} is neither read nor readWrite nor keyspace"));
+        return Err(format!("{} is neither read nor readWrite nor keyspace", quote(unknown)));
     }
     Ok(Rights {
         missing_list: None,
@@ -155,7 +158,7 @@ fn parse_limits(text: &str) -> Result<LimitsFile> {
     let file = LimitsFile::parse(text).map_err(invalid)?;
     match file.users.iter().find(|(_, user)| user.has_rights()) {
         Some((user, _)) => {
-            Err(invalid(format!("the permissions of {user:?} belong into --applications")))
+            Err(invalid(format!("the permissions of {} belong into --applications", quote(user))))
         }
         None => Ok(file),
     }

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use etcd_cli::quote;
 use etcd_client_core::log::log;
 use etcd_client_core::users::ROOT;
 use etcd_config::{LimitsFile, UserLimits};
@@ -47,7 +48,7 @@ impl TenantFile {
         let directory = Path::new(name).parent().unwrap_or(Path::new(""));
         let users = limits.users.iter().filter(|(_, entry)| entry.has_rights());
         let rights = users.map(|(user, entry)| {
-            rights(user, entry, directory).map_err(|it| format!("user {user:?}: {it}"))
+            rights(user, entry, directory).map_err(|it| format!("user {}: {it}", quote(user)))
         });
         let rights = rights.collect::<Result<_, _>>()?;
         let granted = limits.users.values().flat_map(|it| it.read.iter().chain(&it.read_write));
@@ -73,7 +74,8 @@ impl TenantFile {
             |name| self.limits.users.get(name).is_some_and(|it| it.password_file.is_some());
         match users.iter().find(|user| user.no_password && gets_password(&user.name)) {
             Some(TenantUser { name, .. }) => Err(format!(
-                "user {name:?} was added without a password, and cannot get one: delete the user first"
+                "user {} was added without a password, and cannot get one: delete the user first",
+                quote(name)
             )),
             None => Ok(()),
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use etcd_cli::printable;
 use etcd_console::output::word;
 use etcd_proto::clientspb::{Certificate, Client, ClientListResponse};
 
@@ -51,7 +52,7 @@ fn names<'c>(clients: impl Iterator<Item = (&'c Client, &'c Certificate)>) -> Op
     let all = BTreeSet::from_iter(clients.map(|(client, certificate)| {
         let host = client.address.rsplit_once(':').map_or("a local socket", |(host, _)| host);
         let (name, issuer) = (word(&certificate.common_name), word(&certificate.issuer));
-        format!("{name} at {} (certificate of {issuer})", host.escape_debug())
+        format!("{name} at {} (certificate of {issuer})", printable(host))
     }));
     let more = all.len().saturating_sub(NAMED_CLIENTS);
     let more = (more > 0).then(|| format!("and {more} more"));

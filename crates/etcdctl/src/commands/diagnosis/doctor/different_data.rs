@@ -1,6 +1,6 @@
 //! The findings about members whose data differ: which keys differ, how to choose, and what was kept aside.
 
-use etcd_cli::{quote, shell_word};
+use etcd_cli::{printable, quote, shell_word};
 use etcd_client_core::metrics::label;
 use etcd_console::context;
 
@@ -60,9 +60,7 @@ fn with_keys(mut finding: Finding, differences: &KeyDifferences) -> Finding {
         finding = finding.note(&format!("{}: {}", quote(key), describe(names, versions)));
     }
     match error {
-        Some(error) => {
-            finding.note(&format!("Not all keys were compared: {}", error.escape_debug()))
-        }
+        Some(error) => finding.note(&format!("Not all keys were compared: {}", printable(error))),
         None if keys.is_empty() && !names.is_empty() => finding.note(&format!(
             "{} have the same keys and values. Their revisions, leases or users may differ.",
             names.join(", ")
@@ -114,7 +112,7 @@ fn with_choice(finding: Finding, survey: &Survey) -> Finding {
 pub(super) fn kept(member: &Member) -> impl Iterator<Item = Finding> {
     let series = member.last.metrics.series("etcd_member_kept_data").filter(|(_, it)| *it > 0.0);
     series.filter_map(|(labels, _)| label(labels, "directory")).map(move |directory| {
-        let predicate = format!("has kept its earlier data in {}", directory.escape_debug());
+        let predicate = format!("has kept its earlier data in {}", printable(directory));
         let cause = match directory {
             "member.damaged" => "They were damaged, or differed from the majority's. Check its disk. Until they are gone, it cannot recover again.",
             _ if directory.contains(".disputed-") => "They differed from another member's, and a snapshot has replaced them. The members may agree now only because they have copied the wrong data.",

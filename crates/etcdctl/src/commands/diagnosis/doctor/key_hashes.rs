@@ -1,5 +1,6 @@
 //! Compares the keys of the members. Members of etcd, or of different releases, do not compare them by themselves.
 
+use etcd_cli::printable;
 use etcd_client_core::Client;
 use etcd_proto::etcdserverpb::{HashKvRequest, Member, StatusResponse};
 use futures_util::future::join_all;
@@ -21,8 +22,7 @@ pub(super) async fn take(
     let hashes = members.iter().map(async |(member, _)| {
         let client = client.at(&member.client_urls).ok()?;
         let response = client.timed().call(HashKvRequest { revision }).await.ok()?;
-        let (name, is_own) =
-            (member.name.escape_debug().to_string(), response.header?.member_id == member.id);
+        let (name, is_own) = (printable(&member.name), response.header?.member_id == member.id);
         is_own.then_some(((name, response.hash), response.compact_revision))
     });
     let (hashes, compacted): (_, Vec<_>) =

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::slice;
 use std::time::Duration;
 
-use etcd_cli::Failure;
+use etcd_cli::{Failure, printable};
 use etcd_client_core::Client;
 use etcd_client_core::config::{Config, Credentials};
 use etcd_client_core::member_urls::without_shared;
@@ -242,7 +242,7 @@ impl Member {
     pub(super) fn name(&self) -> String {
         match self.record.name.is_empty() {
             true => format!("{:x}", self.record.id),
-            false => self.record.name.escape_debug().to_string(),
+            false => printable(&self.record.name),
         }
     }
 
