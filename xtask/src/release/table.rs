@@ -29,11 +29,14 @@ pub(super) const ALONE: &[Part] = parts![
     "client-suites" => "cargo xtask suites --server=$SERVER --only=rust,python",
 ];
 
-/// These mostly wait, so they run side by side, the longest first.
+/// These mostly wait, so they run side by side. The long ones start early, but `keyspaces` not with the first:
+/// the start of its ten API servers fills the processors, and so does the start of a node.
 pub(super) const WAITING: &[Part] = parts![
     "helm" => scenario!("helm"),
     "kubeadm_move" => scenario!("kubeadm_move"),
     "procedures" => scenario!("procedures"),
+    "keyspaces" => scenario!("keyspaces"),
+    "undo" => scenario!("undo"),
     "packages" => "cargo xtask dist-check",
     "debian_move" => scenario!("debian_move"),
 ];
