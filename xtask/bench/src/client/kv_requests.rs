@@ -8,6 +8,9 @@ use etcd_proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, Txn
 
 use crate::client::tonic_connection::TonicConnection;
 
+/// The most puts in one txn: the default of `--max-txn-ops`.
+pub(crate) const TXN_PUTS: usize = 128;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Consistency {
     Linearizable,

@@ -53,6 +53,11 @@ pub(crate) fn jwt_flag(file: &Path) -> Result<String> {
     Ok(format!("--auth-token=jwt,priv-key={},sign-method=ES256", file.display()))
 }
 
+/// Returns the flag with which etcdctl logs the user in.
+pub(crate) fn user_flag(user: &str) -> String {
+    format!("--user={user}:{PASSWORD}")
+}
+
 pub(crate) async fn enable(address: SocketAddr) -> Result<()> {
     AdminClient::new(address)?.enable_auth(PASSWORD).await
 }

@@ -15,8 +15,7 @@ use crate::client::kv_requests;
 use crate::client::tonic_connection::TonicConnection;
 use crate::load::keys::{Order, key, value};
 
-/// Puts per transaction: the default of `--max-txn-ops`.
-const TXN_PUTS: u64 = 128;
+const TXN_PUTS: u64 = kv_requests::TXN_PUTS as u64;
 /// The number of concurrent transactions.
 const CLIENTS: usize = 8;
 

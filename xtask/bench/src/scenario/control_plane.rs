@@ -12,7 +12,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use tonic::Status;
 
-use crate::client::kv_requests::{self, Consistency};
+use crate::client::kv_requests::{self, Consistency, TXN_PUTS};
 use crate::client::range_counter::ResponseKind;
 use crate::client::tonic_connection::TonicConnection;
 use crate::cluster::Cluster;
@@ -30,8 +30,6 @@ const PODS_PER_CLIENT: usize = 10;
 const LEASE_BYTES: usize = 300;
 const POD_BYTES: usize = 2 << 10;
 const PAGE_KEYS: i64 = 500;
-/// Puts per transaction: the default of `--max-txn-ops`.
-const TXN_PUTS: usize = 128;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RequestKind {

@@ -6,6 +6,8 @@ mod caller;
 mod grpc;
 mod http;
 mod tools;
+mod kube;
+mod keyspaces;
 
 use anyhow::{Context, Result};
 use futures_util::FutureExt as _;
@@ -89,6 +91,16 @@ const ROWS: &[(&str, Route, Job)] = rows! {
     "etcdctl history", Lone, tools::only_ours, "history --prefix k", "PUT";
     "etcdctl undo", Lone, tools::only_ours, "undo --prefix k --to-revision 2 --dry-run --force", "delete";
     "etcdctl clients", Lone, tools::only_ours, "clients", "127.0.0.1";
+    "etcdctl du", Lone, tools::du;
+    "etcdctl du --from-snapshot", Lone, tools::du_of_snapshot;
+    "etcdctl kube get", Lone, kube::read, "kube get configmaps -n prod", "kind: ConfigMap";
+    "etcdctl kube history", Lone, kube::read, "kube history configmaps -n prod", "changed, configmap/";
+    "etcdctl kube undo", Lone, kube::undo;
+    "etcdctl tenant apply and delete", Tenants, keyspaces::apply_and_delete;
+    "etcdctl tenant list", Tenants, keyspaces::list;
+    "etcdctl tenant restore --to", Tenants, keyspaces::restore_to_time;
+    "etcdctl tenant restore --from-snapshot", Tenants, keyspaces::restore_snapshot;
+    "etcdctl snapshot save, keyspace", Tenants, keyspaces::save;
     "etcdutl snapshot status", Lone, tools::etcdutl, "snapshot status -w json", "totalKey";
     "etcdutl hashkv", Lone, tools::etcdutl, "hashkv -w json", "hash";
     "etcdutl restore, first start", Lone, tools::restore;

@@ -47,8 +47,6 @@ const SHORT_LIST_KEYS: u64 = 500;
 const LONG_LIST_DIVISOR: u64 = 10;
 /// One for each member.
 const LISTING_CLIENTS: usize = 3;
-/// The default of `--max-txn-ops`.
-const TXN_PUTS: usize = 128;
 
 #[derive(Clone, Copy)]
 enum Load {
@@ -161,7 +159,7 @@ async fn lists(host: &Host, config: &RunConfig, keys: u64) -> Result<Figures> {
     let connections = host.log_in(0, LISTING_CLIENTS).await?;
     let key = |rest: &str| Bytes::from(format!("{}/registry/pods{rest}", host.client_prefix(0)));
     let mut random = SmallRng::seed_from_u64(keys);
-    for numbers in Vec::from_iter(0..keys).chunks(TXN_PUTS) {
+    for numbers in Vec::from_iter(0..keys).chunks(kv_requests::TXN_PUTS) {
         let pod =
             |number| (key(&format!("/pod-{number:08}")), value(&mut random, config.value_bytes));
         connections[0].unary(Method::Txn, &kv_requests::puts(numbers.iter().map(pod))).await?;

@@ -22,7 +22,7 @@ use crate::resource_usage::children_cpu_seconds;
 use crate::run_config::RunConfig;
 
 /// The store has so many keys at the usual size, and a list reads a tenth of them.
-pub(super) const STORED_KEYS: u64 = 1000;
+const STORED_KEYS: u64 = 1000;
 /// Each variant of a row takes this share of `--duration`.
 const SHARE: f64 = 0.05;
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -102,13 +102,19 @@ impl Caller<'_> {
         keys::value(&mut self.random, self.config.value_bytes * self.scale as usize)
     }
 
+    /// The number of keys that the store has before the job.
+    pub(super) fn stored_keys(&self) -> u64 {
+        STORED_KEYS * self.scale
+    }
+
     pub(super) fn stored_key(&mut self) -> Bytes {
-        keys::key(self.random.random_range(0..STORED_KEYS * self.scale))
+        let count = self.stored_keys();
+        keys::key(self.random.random_range(0..count))
     }
 
     /// The bounds of a tenth of the stored keys, and their number.
     pub(super) fn stored_range(&mut self) -> (Bytes, Bytes, usize) {
-        let count = STORED_KEYS * self.scale / 10;
+        let count = self.stored_keys() / 10;
         let first = self.random.random_range(0..=9 * count);
         (keys::key(first), keys::key(first + count), count as usize)
     }

@@ -16,10 +16,12 @@ use crate::cluster::{Cluster, Proxy, Setup};
 use crate::program::Program;
 use crate::run_config::RunConfig;
 
-/// All but [`Route::Lone`] have three members. The first client calls the leader, and the next ones the others in turn.
+/// All but [`Route::Lone`] and [`Route::Tenants`] have three members. The first client calls the leader, and the next ones the others in turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Route {
     Lone,
+    /// Authentication is on, and the user has no role, so that it can get a keyspace.
+    Tenants,
     Leader,
     /// The first client calls a follower instead.
     Follower,
@@ -58,7 +60,11 @@ impl Target {
         if route == Route::Jwt {
             setup.flags.push(login::jwt_flag(&keys.path().join("jwt.pem"))?);
         }
-        let members = if route == Route::Lone { 1 } else { 3 };
+        if route == Route::Tenants {
+            // Members refuse keyspaces without a retention.
+            setup.flags.push("--auto-compaction-retention=10m".to_owned());
+        }
+        let members = if matches!(route, Route::Lone | Route::Tenants) { 1 } else { 3 };
         let cluster = Cluster::start_with(program, members, &config.scratch, setup).await?;
         let addresses = cluster.addresses();
         Ok(Target { program: program.clone(), cluster, route, addresses, tls, _keys: keys })
@@ -71,6 +77,10 @@ impl Target {
             .sort_by_key(|address| (*address == leader) == (self.route == Route::Follower));
         match self.route {
             Route::Certificate | Route::Token | Route::Jwt => login::require(leader).await?,
+            Route::Tenants => {
+                login::add_without_role(leader, login::NAME).await?;
+                login::enable(leader).await?;
+            }
             Route::Gateway => {
                 self.addresses = vec![self.cluster.start_proxy(Proxy::Tcp, &[leader]).await?]
             }
@@ -93,7 +103,7 @@ impl Target {
                 let stream = tls.connect(address.ip().into(), dial(address).await?).await?;
                 TonicConnection::over(stream, format!("https://{address}").parse()?).await
             }
-            None if matches!(self.route, Route::Token | Route::Jwt) => {
+            None if matches!(self.route, Route::Token | Route::Jwt | Route::Tenants) => {
                 login::connect(address).await
             }
             None => TonicConnection::open(address).await,

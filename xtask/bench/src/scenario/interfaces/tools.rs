@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use tokio::process::Command;
 
-use super::caller::{Caller, STORED_KEYS, store_keys};
+use super::caller::{Caller, store_keys};
 use crate::client::kv_requests::{self, Consistency, kv};
 use crate::client::tonic_connection::TonicConnection;
 use crate::cluster::Cluster;
@@ -21,7 +21,7 @@ pub(super) async fn put(mut caller: Caller<'_>) -> Result<()> {
 /// Runs `ours` or `theirs`, which must print all stored values.
 pub(super) async fn list(mut caller: Caller<'_>, ours: &str, theirs: &str) -> Result<()> {
     let line = if caller.target.program.is_this_server()? { ours } else { theirs };
-    let bytes = (STORED_KEYS * caller.scale) as usize * caller.config.value_bytes;
+    let bytes = caller.stored_keys() as usize * caller.config.value_bytes;
     while caller.goes_on().await {
         ensure!(call(&caller, line).await?.len() > bytes, "the output is too short");
     }
@@ -36,7 +36,7 @@ pub(super) async fn ls(caller: Caller<'_>) -> Result<()> {
 
 /// Writes all stored keys under a new prefix.
 pub(super) async fn import(mut caller: Caller<'_>) -> Result<()> {
-    if !caller.target.program.is_this_server()? {
+    if !has_command(&caller, "import").await {
         return Ok(());
     }
     let file = own_path(&caller, "jsonl");
@@ -59,11 +59,26 @@ pub(super) async fn etcdctl(mut caller: Caller<'_>, line: &str, answer: &str) ->
     Ok(())
 }
 
+/// Runs `line` if this etcdctl has the command that is its first word.
 pub(super) async fn only_ours(caller: Caller<'_>, line: &str, answer: &str) -> Result<()> {
-    match caller.target.program.is_this_server()? {
+    match has_command(&caller, line.split(' ').next().unwrap_or(line)).await {
         true => etcdctl(caller, line, answer).await,
         false => Ok(()),
     }
+}
+
+pub(super) async fn du(caller: Caller<'_>) -> Result<()> {
+    du_with(caller, "du -w json").await
+}
+
+pub(super) async fn du_of_snapshot(caller: Caller<'_>) -> Result<()> {
+    let line = format!("du -w json --from-snapshot {}", snapshot(&caller).await?.display());
+    du_with(caller, &line).await
+}
+
+async fn du_with(caller: Caller<'_>, line: &str) -> Result<()> {
+    let sum = format!(r#""prefix":"","keys":{},"#, caller.stored_keys());
+    only_ours(caller, line, &sum).await
 }
 
 pub(super) async fn save(mut caller: Caller<'_>) -> Result<()> {
@@ -145,11 +160,18 @@ async fn snapshot(caller: &Caller<'_>) -> Result<PathBuf> {
     Ok(file)
 }
 
-fn own_path(caller: &Caller<'_>, extension: &str) -> PathBuf {
+pub(super) fn own_path(caller: &Caller<'_>, extension: &str) -> PathBuf {
     caller.target.cluster.directory().join(format!("{}.{extension}", caller.number))
 }
 
-async fn call(caller: &Caller<'_>, line: &str) -> Result<Vec<u8>> {
+/// etcd's etcdctl lacks this project's commands, and that of an earlier release lacks some. For an unknown
+/// subcommand, it may print the help of the parent.
+pub(super) async fn has_command(caller: &Caller<'_>, command: &str) -> bool {
+    let help = call(caller, &format!("{command} --help")).await;
+    help.is_ok_and(|help| expect(&help, &format!("Usage:\n  etcdctl {command} ")).is_ok())
+}
+
+pub(super) async fn call(caller: &Caller<'_>, line: &str) -> Result<Vec<u8>> {
     let line = format!("--endpoints {} {line}", caller.target.address(caller.number));
     run(&caller.target.program.tool("etcdctl"), &line).await
 }
@@ -163,7 +185,7 @@ async fn run(tool: &Path, line: &str) -> Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
-fn expect(output: &[u8], answer: &str) -> Result<()> {
+pub(super) fn expect(output: &[u8], answer: &str) -> Result<()> {
     let output = String::from_utf8_lossy(output);
     ensure!(output.contains(answer), "the output lacks {answer:?}: {output:.200}");
     Ok(())
