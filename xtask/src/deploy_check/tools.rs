@@ -124,8 +124,12 @@ pub(crate) fn go_etcd(checkout: &Checkout) -> Result<PathBuf> {
     etcd(checkout, "3.7", "go.etcd.io/etcd/server/v3", "etcd-3.7.5")
 }
 
+pub(crate) fn go_etcdctl(checkout: &Checkout) -> Result<PathBuf> {
+    etcd(checkout, "3.7", "go.etcd.io/etcd/etcdctl/v3", "etcdctl-3.7.5")
+}
+
 /// etcd's own etcdutl, whose code launchers restore with.
-pub(super) fn go_etcdutl(checkout: &Checkout) -> Result<PathBuf> {
+pub(crate) fn go_etcdutl(checkout: &Checkout) -> Result<PathBuf> {
     etcd(checkout, "3.7", "go.etcd.io/etcd/etcdutl/v3", "etcdutl-3.7.5")
 }
 

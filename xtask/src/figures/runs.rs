@@ -12,7 +12,7 @@ use sha1::{Digest, Sha1};
 
 use super::results::Results;
 use crate::checkout::Checkout;
-use crate::deploy_check::tools::go_etcd;
+use crate::deploy_check::tools::{go_etcd, go_etcdctl, go_etcdutl};
 use crate::subprocess::output;
 use crate::{bench, cargo, dist};
 
@@ -60,6 +60,9 @@ pub(super) fn measure(
     ensure!(minor >= Some(38), "the figures need Kubernetes 1.38 or later, not {kubernetes}");
     let directory = checkout.target.join(DIRECTORY);
     let etcd = go_etcd(checkout)?;
+    // The benchmark looks for etcd's tools beside etcd.
+    go_etcdctl(checkout)?;
+    go_etcdutl(checkout)?;
     let programs = Sha1::new_with_prefix(fs::read(server)?).chain_update(&kubernetes);
     let runs = Runs { checkout, kube_apiserver, directory: &directory, programs };
 
