@@ -10,6 +10,9 @@
 
 /// All disks together may have 1 GiB that is not synced.
 constexpr size_t MAX_SAVED_PAGES = 1 << 18;
+/// So many writes in a row to one page each keep a version. Without a limit, a file that is overwritten
+/// and never synced would fill the pool.
+constexpr int MAX_VERSIONS_IN_A_ROW = 8;
 
 struct SavedPage {
     SavedPage *older;
@@ -18,6 +21,8 @@ struct SavedPage {
     uint64_t sync;
     /// Linux takes a page for clean after its write has failed, so no later sync writes it.
     bool has_failed;
+    /// How many versions of this page were saved in a row for the same sync, including this one.
+    int versions_in_a_row;
     uint8_t bytes[PAGE_BYTES];
 };
 
@@ -62,10 +67,16 @@ static void retry_failed_page(Inode *inode, int64_t offset) {
 static void save_page(Inode *inode, int descriptor, int64_t offset) {
     if (inode->syncs_failed > 0) retry_failed_page(inode, offset);
     SavedPage *newest = inode->saved_pages;
-    // Otherwise a file that is overwritten and never synced would fill the pool.
-    if (newest && newest->offset == offset && newest->sync == inode->syncs_begun) return;
+    bool is_repeated = newest && newest->offset == offset && newest->sync == inode->syncs_begun;
+    int versions = is_repeated ? newest->versions_in_a_row : 0;
+    if (versions == MAX_VERSIONS_IN_A_ROW) return;
     SavedPage *page = allocate();
-    *page = (SavedPage){.older = newest, .offset = offset, .sync = inode->syncs_begun};
+    *page = (SavedPage){
+        .older = newest,
+        .offset = offset,
+        .sync = inode->syncs_begun,
+        .versions_in_a_row = versions + 1,
+    };
     if (offset < inode->length && REAL(pread)(descriptor, page->bytes, PAGE_BYTES, offset) < 0) {
         fail("cannot read a page before it is written: errno %d", errno);
     }

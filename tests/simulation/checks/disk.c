@@ -59,6 +59,16 @@ static void overwrite(void) { fill(FILE_PATH, 0, 'n'); }
 
 static void overwrite_and_sync(void) { REQUIRE(fdatasync(fill(FILE_PATH, 0, 'n')) == 0); }
 
+/// The kernel may write the page between the two writes.
+static void overwrite_a_page_and_take_it_back(void) {
+    int file = open_file(FILE_PATH, O_WRONLY);
+    for (const char *letter = "no"; *letter; letter++) {
+        char bytes[PAGE_BYTES];
+        memset(bytes, *letter, sizeof bytes);
+        REQUIRE(pwrite(file, bytes, sizeof bytes, 0) == PAGE_BYTES);
+    }
+}
+
 static void append(void) { fill(FILE_PATH, O_APPEND, 'n'); }
 
 static void append_and_sync(void) { REQUIRE(fdatasync(fill(FILE_PATH, O_APPEND, 'n')) == 0); }
@@ -137,6 +147,7 @@ static const struct {
 } CASES[] = {
     {overwrite, OLD | NEW | TORN},
     {overwrite_and_sync, NEW},
+    {overwrite_a_page_and_take_it_back, OLD | TORN},
     {append, OLD | LONGER},
     {append_and_sync, LONGER},
     {replace, OLD | NEW},
