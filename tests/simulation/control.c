@@ -43,16 +43,10 @@ int host_at(const Command *command, int index) {
     return (int)host;
 }
 
-/// `reach STATE`.
-static void count_state(const Command *command) {
-    reach(word_at(command, 1));
-}
-
 /// `note TEXT`. Each command is in the trace already.
 static void ignore(const Command *) {}
 
 [[gnu::constructor(PREPARATION)]] static void prepare(void) {
-    add_command("reach", count_state);
     add_command("note", ignore);
 }
 
