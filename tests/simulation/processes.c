@@ -3,6 +3,8 @@
 #include "resources.h"
 #include "scheduler.h"
 
+#include <elf.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
 #include <spawn.h>
@@ -147,10 +149,32 @@ static void complete_environment(char **variables, char *place, char *const *giv
     }
 }
 
+/// Whether the file is an ELF program that names no dynamic loader.
+static bool is_static(int file) {
+    Elf64_Ehdr header;
+    if (REAL(pread)(file, &header, sizeof header, 0) != sizeof header) return false;
+    if (memcmp(header.e_ident, ELFMAG, SELFMAG) != 0) return false;
+    for (size_t i = 0; i < header.e_phnum; i++) {
+        Elf64_Phdr segment = {};
+        REAL(pread)(file, &segment, sizeof segment, (off_t)(header.e_phoff + i * sizeof segment));
+        if (segment.p_type == PT_INTERP) return false;
+    }
+    return true;
+}
+
+/// A static program would run outside of the simulation, on the real network, and outlive the driver.
+static void refuse_static_program(const char *program) {
+    int file = REAL(open)(program, O_RDONLY | O_CLOEXEC);
+    if (file < 0) return;
+    if (is_static(file)) fail("%s is linked statically, so it cannot load the library", program);
+    REAL(close)(file);
+}
+
 int posix_spawnp(pid_t *id, const char *program, const posix_spawn_file_actions_t *actions,
                  const posix_spawnattr_t *attributes, char *const arguments[],
                  char *const environment[]) {
     if (!is_driver()) fail("only the driver can start a program such as %s", program);
+    refuse_static_program(program);
     Process *child = add_process(host_in(environment));
     char place[32];
     snprintf(place, sizeof place, PROCESS_VARIABLE "=%02d", (int)(child - scheduler->processes));
