@@ -2,7 +2,7 @@
 //
 // Real files stand for the page cache. Beside them, the library keeps what it takes to undo all that
 // no sync has made durable: the old contents of pages, and a journal of the changes of names. A power
-// cut undoes a part of that. It loses only what ext4, XFS or btrfs may lose too.
+// cut undoes a part of that. It loses only what no `fsync` has promised to keep.
 //
 // Host 0 stands for the operator. Its changes on any disk are durable at once, and never fail.
 
@@ -64,9 +64,7 @@ typedef struct Inode {
     uint64_t syncs_failed;
     /// The error of the last of those.
     int sync_error;
-    /// How many changes of the journal must be durable for it to exist.
-    uint64_t created_by;
-    /// The same for all its names, and for the entries of a directory.
+    /// How many changes of the journal must be durable for the entries of a directory. Zero for a file.
     uint64_t changed_by;
     /// The end of the page that cannot be read, or zero.
     int64_t bad_page_end;

@@ -12,8 +12,6 @@ constexpr int64_t AT_POSITION = -1;
 /// `F_SETSIG` takes numbers below this.
 constexpr uint64_t SIGNAL_NUMBERS = 64;
 
-typedef enum { SYNC_DATA, SYNC_ALL } SyncKind;
-
 typedef ssize_t Transfer(int descriptor, struct iovec part, int64_t offset);
 
 static int fail_in_file(int descriptor, int error) {
@@ -74,7 +72,6 @@ static int create(Entry *entry, int flags, mode_t mode) {
     if (descriptor < 0 || REAL(fstat)(descriptor, &entry->status) != 0) return -1;
     entry->inode = add_inode(entry->disk, &entry->status);
     record_change(CHANGE_CREATION, entry, nullptr);
-    entry->inode->created_by = entry->inode->changed_by;
     return descriptor;
 }
 
@@ -197,8 +194,9 @@ int fallocate(int descriptor, int mode, off_t offset, off_t length) {
     return offset + length > inode->length ? resize(inode, descriptor, offset + length) : 0;
 }
 
-/// A sync covers what was written before it began, and nothing is durable before it has ended.
-static int sync_file(int descriptor, SyncKind kind) {
+/// A sync covers what was written before it began, and nothing is durable before it has ended. As
+/// fsync(2) warns, only the sync of a directory covers names.
+static int sync_file(int descriptor) {
     step();
     struct stat status;
     Inode *inode = inode_of_descriptor(descriptor, &status);
@@ -206,8 +204,7 @@ static int sync_file(int descriptor, SyncKind kind) {
     Disk *disk = inode->disk;
     uint64_t sync = inode->syncs_begun++;
     int64_t length = inode->length;
-    bool covers_names = kind == SYNC_ALL || S_ISDIR(status.st_mode);
-    uint64_t changes = covers_names ? inode->changed_by : inode->created_by;
+    uint64_t changes = inode->changed_by;
     sleep_until(now() + draw_between(DRAW_DISK, disk->shortest_sync, disk->longest_sync));
     while (disk->is_frozen || count_changes(disk) >= disk->hangs_at_change) {
         block(WAIT_DISK, host_of_disk(disk), NEVER);
@@ -226,11 +223,11 @@ static int sync_file(int descriptor, SyncKind kind) {
 }
 
 int fsync(int descriptor) {
-    return is_simulated() ? sync_file(descriptor, SYNC_ALL) : REAL(fsync)(descriptor);
+    return is_simulated() ? sync_file(descriptor) : REAL(fsync)(descriptor);
 }
 
 int fdatasync(int descriptor) {
-    return is_simulated() ? sync_file(descriptor, SYNC_DATA) : REAL(fdatasync)(descriptor);
+    return is_simulated() ? sync_file(descriptor) : REAL(fdatasync)(descriptor);
 }
 
 /// Polls, because the end of a process releases a lock without any call.

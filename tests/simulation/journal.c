@@ -1,7 +1,7 @@
 // The changes of names that are not durable yet.
 //
-// As in the journal of a file system, they become durable in their order. A sync commits them up to
-// the last one that concerns its file or directory. Until its removal is durable, a file keeps a link
+// As in the journal of a file system, they become durable in their order. The sync of a directory
+// commits them up to the last one among its entries. Until its removal is durable, a file keeps a link
 // beside the disk's root.
 
 #include <fcntl.h>
@@ -76,7 +76,6 @@ void cancel_change(const Entry *entry) {
 }
 
 static void mark_changed(const Entry *entry, uint64_t count) {
-    if (entry->inode) entry->inode->changed_by = count;
     if (!entry->directory) return;
     entry->directory->changed_by = count;
     entry->directory->modified = wall_clock();

@@ -95,6 +95,13 @@ static void remove_and_sync_a_later_file(void) {
     REQUIRE(fsync(fill(OTHER_PATH, 0, 'n')) == 0);
 }
 
+/// Only a sync of the directory would keep the new name.
+static void create_again_and_sync(void) {
+    remove_file();
+    sync_directory();
+    REQUIRE(fsync(fill(FILE_PATH, 0, 'n')) == 0);
+}
+
 static void move_through_a_directory(void) {
     REQUIRE(mkdir(ROOT "/directory", S_IRWXU) == 0);
     REQUIRE(link(FILE_PATH, ROOT "/directory/file") == 0);
@@ -153,7 +160,8 @@ static const struct {
     {replace, OLD | NEW},
     {replace_and_sync, NEW},
     {remove_file, OLD | MISSING},
-    {remove_and_sync_a_later_file, MISSING},
+    {remove_and_sync_a_later_file, OLD | MISSING},
+    {create_again_and_sync, NEW | MISSING},
     {move_through_a_directory, OLD},
     {fail_a_sync, OLD | NEW | TORN},
     {write_again_after_a_failed_sync, NEW},
