@@ -46,22 +46,22 @@ pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
 pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Result<()> {
     let is_release = arguments.iter().any(|argument| argument == RELEASE);
     let profile = if is_release { Profile::Release } else { Profile::Dev };
+    // The faults of torture and of the simulation include what an operator does with the tools.
+    let needs_tools =
+        matches!(name, "torture" | "simulate") || arguments.iter().any(|it| it == MIGRATE);
     let server = match std::env::var_os(SERVER) {
         Some(server) if !is_release => {
             rocksdb::provide(checkout)?;
             say!("Testing {}, which {SERVER} names", server.display());
+            if needs_tools {
+                // They are used unless others lie beside that server.
+                cargo::build(&checkout.root, Profile::Dev, &["etcdctl", "etcdutl"])?;
+            }
             std::path::absolute(server)?
         }
+        _ if needs_tools => server_build::with_tools(checkout, profile)?,
         _ => server_build::run(checkout, profile)?,
     };
-    // Their faults include what an operator does with the tools.
-    let has_operator = matches!(name, "torture" | "simulate");
-    if has_operator || arguments.iter().any(|argument| argument == MIGRATE) {
-        cargo::build_program(&checkout.root, "etcdutl")?;
-    }
-    if has_operator {
-        cargo::build_program(&checkout.root, "etcdctl")?;
-    }
     let mut program = cargo::build_program(&checkout.root, name)?;
     program.args(arguments.iter().filter(|argument| *argument != RELEASE));
     let status = program.env(SERVER, server).status()?;
