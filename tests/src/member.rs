@@ -43,7 +43,7 @@ pub struct Member {
     /// The credentials of each [`Member::client`].
     pub login: Login,
     namespace: NetworkNamespace,
-    log_file: PathBuf,
+    pub(crate) log_file: PathBuf,
     process: Option<Process>,
 }
 

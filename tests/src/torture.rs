@@ -24,6 +24,7 @@ mod proxy;
 mod kv_client;
 mod churn_client;
 mod compactor;
+mod crashes;
 mod lease_client;
 mod lease_id_client;
 mod watch_client;

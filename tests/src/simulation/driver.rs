@@ -50,7 +50,7 @@ pub fn drive(options: &Options, print: impl Fn(String)) -> Result<(), Violation>
     let mut nemesis = Nemesis::new(plan, cluster, Box::new(machines), disks);
     let report = Run::start(&mut nemesis, &mut random, &print).finish(&workload)?;
     let counts = Counts {
-        requests: report.operations as u64,
+        requests: (report.operations - report.unanswered) as u64,
         faults: report.faults as u64,
         reached: Rare::counts(),
         ..Counts::default()

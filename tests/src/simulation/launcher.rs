@@ -18,6 +18,8 @@ use crate::process::{SIMULATION_HOST, profile_directory, server_is_ours, server_
 
 /// The files of a run are in memory. The library mounts the run's directory here, so its paths are always the same.
 const MEMORY: &str = "/dev/shm";
+/// The name of a run's directory begins with this, and goes on with its launcher's process id.
+const HOME_PREFIX: &str = "etcd-simulation-";
 /// The library writes its counts and the hash of the trace to this file when the driver ends.
 const REPORT_FILE: &str = "report";
 const TRACE_FILE: &str = "trace";
@@ -58,6 +60,7 @@ pub(super) struct Outcome {
 impl Launcher {
     pub(super) fn prepare(scenario: &Scenario, trace: Trace) -> Result<Launcher> {
         ensure!(server_is_ours(), "only this project's server can be simulated");
+        remove_abandoned_homes(Path::new(MEMORY))?;
         let directory = library::directory()?;
         let library = library::provide(&directory)?;
         let server = server_program().canonicalize()?;
@@ -86,7 +89,8 @@ impl Launcher {
         processor: usize,
         print: impl Fn(String),
     ) -> Result<Outcome> {
-        let home = TempDir::with_prefix_in("etcd-simulation-", MEMORY)?;
+        let home =
+            TempDir::with_prefix_in(format!("{HOME_PREFIX}{}-", std::process::id()), MEMORY)?;
         if let Some(sites) = &self.stall_sites {
             std::os::unix::fs::symlink(sites, home.path().join(stalls::SITES_FILE))?;
         }
@@ -172,5 +176,34 @@ impl Launcher {
         copy.args(["-a", "--sparse=always"]).args(files.iter().filter(|file| file.exists()));
         ensure!(copy.arg(&kept).status()?.success(), "cannot copy the files of seed {seed}");
         Ok(kept)
+    }
+}
+
+/// Frees the memory that the runs of interrupted launchers still take.
+fn remove_abandoned_homes(memory: &Path) -> Result<()> {
+    for entry in fs::read_dir(memory)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let launcher = name.strip_prefix(HOME_PREFIX).and_then(|rest| rest.split_once('-'));
+        if launcher.is_some_and(|(id, _)| !Path::new("/proc").join(id).exists()) {
+            // It may be another user's, or another launcher may be removing it.
+            let _ = fs::remove_dir_all(entry.path());
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_runs_of_launchers_that_have_ended_are_removed() {
+        let memory = TempDir::new().unwrap();
+        let home = |id| memory.path().join(format!("{HOME_PREFIX}{id}-abc"));
+        let paths = [home(u32::MAX), home(std::process::id()), memory.path().join("other-1-abc")];
+        paths.iter().for_each(|path| fs::create_dir(path).unwrap());
+        remove_abandoned_homes(memory.path()).unwrap();
+        assert_eq!(paths.map(|path| path.exists()), [false, true, true]);
     }
 }

@@ -67,10 +67,11 @@ impl Scenario {
         arguments
     }
 
-    /// Refuses a fault that cannot happen among the members, since the run would pass without it.
+    /// Refuses a fault or a defect that cannot happen, since the run would pass without it.
     pub(super) fn check(&self) -> Result<()> {
+        ensure!(self.defect != Some(Defect::LeakedFile), "only torture checks for leaks");
         let Some(members) = self.members else { return Ok(()) };
-        for fault in &self.faults {
+        for fault in &self.named_faults() {
             let needed = fault.min_members();
             ensure!(
                 needed <= members,
@@ -79,6 +80,14 @@ impl Scenario {
             );
         }
         Ok(())
+    }
+
+    /// The kinds of faults that the options ask for. If there are none, the seed draws them.
+    pub(super) fn named_faults(&self) -> Vec<Fault> {
+        match self.defect {
+            Some(defect) if self.faults.is_empty() => vec![defect.revealing_fault()],
+            _ => self.faults.clone(),
+        }
     }
 
     /// Whether an option keeps the seeds from drawing all that they can.
@@ -111,11 +120,12 @@ mod tests {
 
     #[test]
     fn a_fault_that_needs_more_members_is_refused() {
-        let check = |members| {
-            Options::parse_from(["simulate", members, "--faults=kill,partition"]).scenario.check()
-        };
-        let error = check("--members=1").unwrap_err();
-        assert_eq!(error.to_string(), "the fault partition needs --members=2 or more");
-        check("--members=2").unwrap();
+        let check =
+            |members, what| Options::parse_from(["simulate", members, what]).scenario.check();
+        for what in ["--faults=kill,partition", "--defect=stale-read"] {
+            let error = check("--members=1", what).unwrap_err();
+            assert_eq!(error.to_string(), "the fault partition needs --members=2 or more");
+            check("--members=2", what).unwrap();
+        }
     }
 }

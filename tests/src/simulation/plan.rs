@@ -80,11 +80,9 @@ fn draw_flags(random: &mut StdRng) -> Vec<String> {
 }
 
 fn draw_kinds(scenario: &Scenario, plan: &Plan, random: &mut StdRng) -> Vec<Fault> {
-    if !scenario.faults.is_empty() {
-        return scenario.faults.clone();
-    }
-    if let Some(defect) = scenario.defect {
-        return vec![defect.revealing_fault()];
+    let named = scenario.named_faults();
+    if !named.is_empty() {
+        return named;
     }
     let is_possible = |fault: &Fault| fault.is_possible(plan.members, plan.replicas, plan.restores);
     let possible = Vec::from_iter(Fault::value_variants().iter().copied().filter(is_possible));

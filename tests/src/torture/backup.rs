@@ -15,6 +15,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::fault::Fault;
 use super::nemesis::Nemesis;
+use super::rare::Rare;
 use super::sampler::{self, Sampler, own_part, read_keys, read_state};
 use super::violation::{Property, Violation, first_difference};
 use crate::Member;
@@ -175,6 +176,9 @@ impl BackupCheck {
             let revision = sample.map_or(any, |state| state.revision);
             let timeline = timeline_of(revision).expect("the revision is restorable");
             self.check_restore(nemesis, timeline, revision, sample)?;
+            if sample.is_some() {
+                Rare::SampleRestored.reach();
+            }
         }
         let timelines = BTreeSet::from_iter(spans.iter().map(|span| &span.timeline)).len();
         Ok(format!(

@@ -1,5 +1,6 @@
 //! Compacts the history, and compares the hashes of the members.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -56,7 +57,8 @@ pub(super) async fn compare_hashes(members: Vec<Proxy>, history: SharedHistory) 
         let Some(revision) = last_put(&history) else { continue };
         let hashes = join_all(members.iter().map(|proxy| hash(proxy, revision))).await;
         let hashes = Vec::from_iter(hashes.into_iter().flatten());
-        if hashes.len() > 1 {
+        let compactions = BTreeSet::from_iter(hashes.iter().map(|hash| hash.compact_revision));
+        if compactions.len() < hashes.len() {
             Rare::HashesCompared.reach();
         }
         history.report(check_hashes(revision, &hashes));

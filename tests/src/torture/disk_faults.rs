@@ -7,10 +7,10 @@ use rand::rngs::StdRng;
 use super::fault::Fault;
 use super::nemesis::Nemesis;
 use super::simulated_disk_faults::DiskFault;
-use super::supervisor::damaged_copy;
+use super::supervisor::{Supervisor, damaged_copy};
 use super::violation::{Property, Violation};
 use crate::Signal;
-use crate::process::is_simulated;
+use crate::process::{is_simulated, server_is_ours};
 
 /// Lets a fault hit the disk of `target`, and waits until the cluster has recovered.
 pub(super) fn inject(
@@ -30,7 +30,7 @@ pub(super) fn inject(
             restart_if_failed(nemesis, target);
         }
         Fault::StalledDisk => nemesis.disks[target].freeze_for(duration),
-        Fault::FailedDisk => fail_disk(nemesis, target, duration),
+        Fault::FailedDisk => fail_disk(nemesis, target, duration)?,
         Fault::PowerCut => cut_power(nemesis, &[target], duration),
         Fault::PowerCutAll => cut_power(nemesis, &nemesis.all(), Duration::ZERO),
         Fault::RepeatedPowerCut => {
@@ -63,15 +63,21 @@ fn restart_if_failed(nemesis: &mut Nemesis, target: usize) {
 }
 
 /// The member is paused for the moment: ext4 may report success for a sync during its shutdown.
-fn fail_disk(nemesis: &mut Nemesis, target: usize, duration: Duration) {
+fn fail_disk(nemesis: &mut Nemesis, target: usize, duration: Duration) -> Result<(), Violation> {
     let process = nemesis.cluster.members[target].process();
     process.signal(Signal::STOP);
     nemesis.disks[target].freeze_for(Duration::ZERO);
     nemesis.disks[target].cut_power();
     process.signal(Signal::CONT);
     nemesis.hold(duration);
-    nemesis.stop(&[target], Signal::KILL, Duration::ZERO);
+    if server_is_ours() {
+        // If it has exited, it must have said why.
+        Supervisor::new(nemesis, target).stop(Signal::KILL)?;
+    } else {
+        nemesis.stop(&[target], Signal::KILL, Duration::ZERO);
+    }
     nemesis.disks[target].restore_power();
+    Ok(())
 }
 
 fn cut_power(nemesis: &mut Nemesis, members: &[usize], downtime: Duration) {

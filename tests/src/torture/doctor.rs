@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::rare::Rare;
 use super::violation::{Property, Violation};
 use crate::{Cluster, Etcdctl};
 
@@ -13,10 +14,14 @@ pub(super) fn consult(cluster: &Cluster) -> Result<(), Violation> {
     let etcdctl = Etcdctl::ours().with_default_timeouts().with_endpoints(&cluster.client_urls());
     let etcdctl = etcdctl.with_login(&cluster.members[0].login);
     let arguments = ["doctor", "-w", "json", "--interval=150ms", "--command-timeout=300ms"];
-    // Without a connection there is no report.
-    let report: Value =
-        serde_json::from_slice(&etcdctl.run(&arguments, "").stdout).unwrap_or_default();
-    let Some(findings) = report["findings"].as_array() else { return Ok(()) };
+    let output = etcdctl.run(&arguments, "");
+    let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let Some(findings) = report["findings"].as_array() else {
+        // Without a connection in time there is no report, but an error.
+        let has_error = String::from_utf8_lossy(&output.stderr).contains("Error: ");
+        return Property::NoCrash.require(has_error, || format!("the doctor says {output:?}"));
+    };
+    Rare::DoctorReported.reach();
     for advice in findings.iter().filter_map(|finding| finding["advice"].as_array()) {
         let is_condition = |line: &&str| line.to_lowercase().split(' ').any(|word| word == "if");
         let lines = advice.iter().filter_map(Value::as_str).take_while(|line| !is_condition(line));

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use super::crashes;
 use super::defect::Defect;
 use super::disk::Disk;
 use super::fault::Fault;
@@ -254,7 +255,9 @@ impl Nemesis {
     pub(super) fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
         members.iter().for_each(|&at| self.cluster.members[at].process().signal(signal));
         for &at in members {
-            self.cluster.members[at].take_process().wait_for_exit();
+            let member = &mut self.cluster.members[at];
+            let status = member.take_process().wait_for_exit();
+            self.history.report(crashes::check_stop(&member.name, signal, status));
         }
         self.hold(downtime);
     }

@@ -28,6 +28,10 @@ pub(crate) enum Rare {
     BackupFailed,
     /// The continuous backup has gone on after a gap.
     ArchiveHasGap,
+    /// A restore was compared with the hash, the leases and the users that the cluster had between two faults.
+    SampleRestored,
+    /// `etcdctl doctor` has reached the cluster after a fault, and given its report.
+    DoctorReported,
     /// A power cut has kept only some sectors of the writes to the Raft log.
     TornWriteInLog,
     /// A power cut has kept only some sectors of the writes to a revision file or its index.
@@ -58,7 +62,7 @@ pub(crate) enum Rare {
     Stall,
     /// A compaction has ended a watcher that started at an old revision.
     CompactedWatcher,
-    /// Several members have told their hash at one revision.
+    /// Several members with the same compact revision have told their hash at one revision.
     HashesCompared,
     /// A renewal has found that its lease has expired.
     LeaseExpired,

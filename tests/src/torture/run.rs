@@ -15,7 +15,7 @@ use super::operator::Operator;
 use super::recovery::Recovery;
 use super::violation::Violation;
 use super::workload::{self, Workload};
-use super::{disk_faults, doctor, final_state};
+use super::{crashes, disk_faults, doctor, final_state};
 use crate::process::is_simulated;
 use crate::{Resources, growth};
 
@@ -99,7 +99,7 @@ impl<'r> Run<'r> {
         for &fault in &plan.faults {
             let is_late = end.is_some_and(|end| Instant::now() >= end);
             if is_late && gaps.contains_key(&fault) {
-                break;
+                continue;
             }
             self.nemesis.machines.vary(self.random);
             let calm = Duration::from_millis(self.random.random_range(plan.calm_ms.clone()));
@@ -168,6 +168,7 @@ impl<'r> Run<'r> {
         }
         let report = self.report();
         agreement?;
+        crashes::check_logs(&self.nemesis.cluster)?;
         if let Some(before) = resources {
             final_state::check_resources(self.nemesis, before)?;
         }

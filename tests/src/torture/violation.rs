@@ -34,6 +34,8 @@ pub enum Property {
     Durability,
     /// A member that exits because of its disk does so in order, and logs the path that has failed.
     ExplainedExit,
+    /// No member or tool panics, or dies of a signal that it was not sent.
+    NoCrash,
     /// Members keep no files, threads or memory from faults that are over.
     NoLeak,
     /// A restore from the continuous backup has the state that the cluster had.
