@@ -22,7 +22,6 @@ use crate::native_config;
 use crate::subprocess::output;
 use crate::target::Target;
 use compiler::Compiler;
-pub(crate) use compiler::SourcePaths;
 
 const LIBRARY: &str = "librocksdb.a";
 /// The linker finds this beside the library, before the shared one. So the programs also run in the tests' containers
@@ -31,7 +30,7 @@ const RUNTIME: &str = "libstdc++.a";
 /// The file next to the library that records its build configuration.
 const KEY: &str = "key";
 /// Raise this with each change of the compiler's flags or of the lists of sources, so that cached libraries are rebuilt.
-const RECIPE: u32 = 3;
+const RECIPE: u32 = 4;
 
 /// Makes sure that cargo, run in this checkout, finds the machine's RocksDB library.
 pub(crate) fn provide(checkout: &Checkout) -> Result<()> {
@@ -44,12 +43,11 @@ pub(crate) fn provide(checkout: &Checkout) -> Result<()> {
     }
     let graph = cargo::graph(&checkout.root)?;
     let target = Target::host()?;
-    let paths = SourcePaths::Absolute;
-    let config = BuildConfig::read(&graph, &target, paths)?;
+    let config = BuildConfig::read(&graph, &target)?;
     if configured.is_some_and(|directory| is_cached(&directory, &config)) {
         return Ok(());
     }
-    native_config::write(&checkout.root, &library_directory(checkout, &graph, &target, paths)?)
+    native_config::write(&checkout.root, &library_directory(checkout, &graph, &target)?)
 }
 
 /// Returns the directory of the library for `target`. Builds the library unless it is cached.
@@ -57,9 +55,8 @@ pub(crate) fn library_directory(
     checkout: &Checkout,
     graph: &Metadata,
     target: &Target,
-    paths: SourcePaths,
 ) -> Result<PathBuf> {
-    let config = BuildConfig::read(graph, target, paths)?;
+    let config = BuildConfig::read(graph, target)?;
     let directory = checkout.cache.join(format!("rocksdb-{}", config.digest()));
     fs::create_dir_all(&checkout.cache)?;
     let _lock = lock(&checkout.cache.join("rocksdb.lock"))?;
@@ -72,8 +69,7 @@ pub(crate) fn library_directory(
         fs::remove_dir_all(&work).context("removing an interrupted build of RocksDB")?;
     }
     fs::create_dir(&work)?;
-    let library =
-        Compiler { graph, target, paths, work: &work }.build().context("building RocksDB")?;
+    let library = Compiler { graph, target, work: &work }.build().context("building RocksDB")?;
     let runtime =
         output(Command::new(target.tool("g++")).arg(format!("-print-file-name={RUNTIME}")))?;
     // Some distributions have it in a separate package.
@@ -89,11 +85,10 @@ struct BuildConfig {
     features: Vec<String>,
     target: String,
     compiler: String,
-    paths: SourcePaths,
 }
 
 impl BuildConfig {
-    fn read(graph: &Metadata, target: &Target, paths: SourcePaths) -> Result<BuildConfig> {
+    fn read(graph: &Metadata, target: &Target) -> Result<BuildConfig> {
         let package = graph.package("librocksdb-sys")?;
         let mut nodes = graph.resolve.iter().flat_map(|resolve| &resolve.nodes);
         let node = nodes
@@ -104,17 +99,12 @@ impl BuildConfig {
             features: node.features.clone(),
             target: target.triple.clone(),
             compiler: output(Command::new(target.tool("g++")).arg("-dumpfullversion"))?,
-            paths,
         })
     }
 
     fn key(&self) -> String {
-        let paths = match self.paths {
-            SourcePaths::Absolute => "",
-            SourcePaths::Relative => "relative paths\n",
-        };
         format!(
-            "librocksdb-sys {}\nfeatures {}\ntarget {}\ng++ {}\nrecipe {RECIPE}\n{paths}",
+            "librocksdb-sys {}\nfeatures {}\ntarget {}\ng++ {}\nrecipe {RECIPE}\n",
             self.version,
             self.features.join(" "),
             self.target,
@@ -178,7 +168,6 @@ mod tests {
             features: vec!["lz4".into(), "zstd".into()],
             target: "x86_64-unknown-linux-gnu".into(),
             compiler: "16.2.0".into(),
-            paths: SourcePaths::Absolute,
         }
     }
 
@@ -189,8 +178,6 @@ mod tests {
         other.features.pop();
         assert_ne!(other.digest(), same);
         let other = BuildConfig { compiler: "12.2.0".into(), ..config() };
-        assert_ne!(other.digest(), same);
-        let other = BuildConfig { paths: SourcePaths::Relative, ..config() };
         assert_ne!(other.digest(), same);
         let mut other = config();
         other.target = "aarch64-unknown-linux-gnu".into();

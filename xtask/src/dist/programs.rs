@@ -14,7 +14,6 @@ use super::file_tree::FileTree;
 use super::inputs;
 use super::pgo::{self, Profdata};
 use crate::checkout::Checkout;
-use crate::rocksdb::SourcePaths;
 use crate::subprocess::{output, run_checked};
 use crate::target::Target;
 use crate::{cargo, rocksdb};
@@ -163,20 +162,18 @@ fn compile(
     arguments.extend([STATIC, config.as_str()]);
     arguments.extend(PACKAGES.iter().flat_map(|package| ["--package", package]));
     arguments.extend(more_arguments);
-    let graph = cargo::graph(&checkout.root)?;
-    let library = rocksdb::library_directory(checkout, &graph, target, SourcePaths::Relative)?;
-    let mut environment = BTreeMap::from([
-        ("ROCKSDB_LIB_DIR", library.into_os_string()),
-        ("ROCKSDB_STATIC", "1".into()),
-        ("CFLAGS", paths.c_flags().into()),
-    ]);
+    let mut environment = BTreeMap::from([("CFLAGS", paths.c_flags().into())]);
     if target.cpu() == "aarch64" {
         // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
         environment.insert("JEMALLOC_SYS_WITH_LG_PAGE", "16".into());
     }
     if !target.is_host {
-        let linker = target.tool("gcc");
-        environment.insert("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", linker.into());
+        let library = rocksdb::library_directory(checkout, &cargo::graph(&checkout.root)?, target)?;
+        environment.extend([
+            ("ROCKSDB_LIB_DIR", library.into_os_string()),
+            ("ROCKSDB_STATIC", "1".into()),
+            ("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", target.tool("gcc").into()),
+        ]);
     }
     cargo::run_with(&checkout.root, &arguments, &environment)?;
     Ok(checkout.target.join(&target.triple).join("release"))

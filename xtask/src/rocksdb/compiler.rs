@@ -34,20 +34,10 @@ const INCLUDES: [(&str, &str); 6] = [
     ("zstd-sys", "zstd/lib"),
 ];
 
-/// How the library names its source files, in its logs and assertions.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SourcePaths {
-    /// As they lie on this machine.
-    Absolute,
-    /// By their package, as a release needs it.
-    Relative,
-}
-
 /// One build of the library.
 pub(super) struct Compiler<'a> {
     pub(super) graph: &'a Metadata,
     pub(super) target: &'a Target,
-    pub(super) paths: SourcePaths,
     /// An empty directory.
     pub(super) work: &'a Path,
 }
@@ -119,9 +109,8 @@ impl Compiler<'_> {
         for (package, directory) in INCLUDES {
             let sources = self.graph.package(package)?.directory();
             command.arg("-I").arg(sources.join(directory));
-            if self.paths == SourcePaths::Relative {
-                command.arg(format!("-ffile-prefix-map={}={package}", sources.display()));
-            }
+            // Its logs name source files, and must not name the builder's directories.
+            command.arg(format!("-ffile-prefix-map={}={package}", sources.display()));
         }
         run_checked(command.args(["-Ijemalloc/include", "-c", &name]))
     }
