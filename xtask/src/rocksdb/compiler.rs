@@ -130,6 +130,9 @@ fn jobs() -> usize {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+    use crate::subprocess::output;
+
     #[test]
     fn the_flags_are_for_the_locked_version_and_its_features() {
         let advice = "compare FLAGS and INCLUDES with the build script of librocksdb-sys";
@@ -137,5 +140,18 @@ mod tests {
         assert!(include_str!("../../../Cargo.lock").contains(version), "{advice}");
         let features = r#"["bindgen-runtime", "lz4", "zstd"]"#;
         assert!(include_str!("../../../Cargo.toml").contains(features), "{advice}");
+    }
+
+    #[test]
+    fn optimized_code_takes_no_method_of_strings_from_elsewhere() {
+        let work = tempfile::tempdir().unwrap();
+        let user = "void replace(std::string& in, const char* text) { in.replace(1, 2, text); }";
+        fs::write(work.path().join("hot.cc"), [unity::STRING_METHODS, user].concat()).unwrap();
+        let mut compile = Command::new("g++");
+        compile.args(FLAGS.split_whitespace()).args(["-O2", "-c", "hot.cc"]);
+        run_checked(compile.current_dir(&work)).unwrap();
+        let mut list = Command::new("nm");
+        let missing = output(list.args(["--undefined-only", "hot.o"]).current_dir(&work)).unwrap();
+        assert!(missing.contains("memcpy") && !missing.contains("basic_string"), "{missing}");
     }
 }

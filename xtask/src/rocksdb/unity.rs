@@ -85,6 +85,11 @@ const UNUSED: &[&str] = &[
     "utilities/sorted_run_builder/",
 ];
 
+/// Optimized code leaves the methods of `std::string` to libstdc++, while unoptimized code has copies of them, which the
+/// linker would find first. This gives the optimized code its own.
+pub(super) const STRING_METHODS: &str =
+    "#include <string>\ntemplate class std::basic_string<char>;\n";
+
 /// One input of the compiler.
 pub(super) struct UnityFile {
     pub(super) text: String,
@@ -100,7 +105,7 @@ pub(super) fn files(list: &str) -> Vec<UnityFile> {
         .filter(|source| !is_in(UNUSED, source))
         .map(|source| if source == VERSION_TEMPLATE { "build_version.cc" } else { source });
     let (cold, hot): (Vec<_>, Vec<_>) = sources.partition(|source| is_in(COLD, source));
-    let mut files = Vec::new();
+    let mut files = vec![UnityFile { text: STRING_METHODS.to_owned(), is_hot: true }];
     for (sources, count, is_hot) in [(hot, HOT_FILES, true), (cold, COLD_FILES, false)] {
         for group in sources.chunks(sources.len().div_ceil(count).max(1)) {
             let text = group.iter().map(|source| format!("#include \"{source}\"\n")).collect();
@@ -119,6 +124,8 @@ mod tests {
         let sources = |directory| (0..30).map(move |number| format!("{directory}/{number}.cc"));
         let list: Vec<_> = ["tools", "options", "db"].into_iter().flat_map(sources).collect();
         let files = files(&list.join("\n"));
+        let (strings, files) = files.split_first().unwrap();
+        assert!(strings.is_hot && strings.text == STRING_METHODS);
         assert_eq!(files.len(), HOT_FILES + COLD_FILES);
         for (directory, is_hot) in [("db", true), ("options", false)] {
             let files = files.iter().filter(|file| file.is_hot == is_hot);
