@@ -3,7 +3,7 @@
 use super::membership;
 use etcd_tests::client::Consistency::Linearizable;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Etcdctl, History, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, History, Login, Signal, keyspaces};
 
 /// Replaces a member through `via`. Returns the number of voters before the new one started.
 fn replace(cluster: &mut Cluster, old: usize, via: usize) -> usize {
@@ -58,4 +58,29 @@ fn a_dead_member_goes_first() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     cluster.members[0].stop(Signal::KILL);
     assert_eq!(replace(&mut cluster, 0, 1), 2);
+}
+
+/// A Raft snapshot has no simple tokens, so the new member does not know the one with which the command began.
+#[test]
+fn a_new_member_that_does_not_know_the_token_is_promoted() {
+    let config = ClusterConfig::loopback(3).flag("--bcrypt-cost=4");
+    let config = config.flag("--snapshot-count=10").flag("--snapshot-catchup-entries=1");
+    let mut cluster = Cluster::start(&config);
+    keyspaces::host_blocking(&cluster.members[0].client_url, &[]);
+    let root = Login::as_user("root", "root");
+    cluster.members.iter_mut().for_each(|member| member.login = root.clone());
+    let new = membership::prepare(&mut cluster, "m4");
+
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&cluster.members[1].client_url]);
+    let url = &cluster.members[new].peer_url;
+    let arguments = ["member", "replace", "m1", "m4", "--peer-urls", url];
+    let mut command = etcdctl.with_login(&root).spawn(&arguments);
+    let settings = command.wait_for_line("ETCD_INITIAL_CLUSTER=");
+    let client = cluster.members[1].client();
+    for _ in 0..50 {
+        eventually("a put", || client.put("a", "").ok());
+    }
+    membership::start_as_printed(&mut cluster, new, &settings);
+    cluster.members[new].process().wait_for_line("applied snapshot");
+    assert!(command.wait_for_exit().success(), "{:?}", command.lines());
 }
