@@ -40,6 +40,8 @@ pub struct Client {
     pub config: Arc<Config>,
     pub(crate) balancer: Arc<Balancer>,
     token: Arc<Mutex<Option<AsciiMetadataValue>>>,
+    /// The client that gets new tokens for a client of one member.
+    origin: Option<Arc<Client>>,
     refusals: Arc<Refusals>,
     deadline: Option<Instant>,
     /// Whether the time that a call loses to refusals moves its deadline.
@@ -69,6 +71,7 @@ impl Client {
             config: Arc::new(config),
             balancer,
             token: Arc::default(),
+            origin: None,
             refusals: Arc::default(),
             deadline: None,
             is_patient: false,
@@ -81,7 +84,10 @@ impl Client {
         Ok(client)
     }
 
-    /// A client of one member that shares this one's token. It never logs in, which a learner would refuse.
+    /// A client of one member that shares this one's token.
+    ///
+    /// A member forgets simple tokens when it restarts, and a Raft snapshot brings none. A new token then comes from this
+    /// client's endpoints, because a learner refuses logins.
     pub fn at(&self, urls: &[String]) -> Result<Client> {
         if urls.is_empty() {
             return Err(Failure::bad_connection("it has no client URL"));
@@ -92,7 +98,12 @@ impl Client {
             ..Config::clone(&self.config)
         };
         let balancer = Arc::new(Balancer::new(&config.dialer()?, &config).quiet());
-        Ok(Client { config: Arc::new(config), balancer, deadline: None, ..self.clone() })
+        let origin = Some(Arc::new(Client { deadline: None, ..self.origin().clone() }));
+        Ok(Client { config: Arc::new(config), balancer, origin, deadline: None, ..self.clone() })
+    }
+
+    fn origin(&self) -> &Client {
+        self.origin.as_deref().unwrap_or(self)
     }
 
     /// A client of one endpoint, for a caller that fails over by itself.
@@ -102,6 +113,7 @@ impl Client {
             config: Arc::new(config),
             balancer,
             token: Arc::default(),
+            origin: None,
             refusals: Arc::default(),
             deadline: None,
             is_patient: false,
@@ -250,8 +262,8 @@ impl Client {
             let channel = self.balancer.pick(Kind::Repeatable).await?;
             return Stream::open(channel, method.with_leader(), token, message).await;
         }
-        let can_log_in =
-            !is_login && matches!(self.config.credentials, Credentials::Password { .. });
+        let has_password = matches!(self.origin().config.credentials, Credentials::Password { .. });
+        let mut can_log_in = has_password && !is_login;
         // A call without a deadline waits for a quorum only for a while. It is then sent anyway, so
         // that it fails with the member's error.
         let patience = match self.deadline {
@@ -280,7 +292,9 @@ impl Client {
                 return Err(error);
             }
             if needs_token {
-                self.authenticate().await?;
+                self.origin().authenticate().await?;
+                // One member that also refuses the new token, as that of another cluster does, would refuse all.
+                can_log_in = self.origin.is_none();
             } else {
                 self.balancer.rotate();
             }
