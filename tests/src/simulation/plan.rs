@@ -13,7 +13,8 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use super::options::Scenario;
 use crate::torture::{Defect, Fault, Plan, Workload};
 
-const MEMBERS: [usize; 8] = [1, 3, 3, 3, 3, 3, 3, 5];
+/// A single member is cheap to run, and has no peers that would make up for what its disk loses.
+const MEMBERS: [usize; 8] = [1, 1, 3, 3, 3, 3, 3, 5];
 /// With few entries between snapshots, a short absence is enough for an install. With many, members catch up from the log.
 const SNAPSHOT_COUNTS: [u32; 6] = [10, 20, 20, 40, 80, 200];
 const MAX_KINDS: usize = 5;
@@ -95,6 +96,9 @@ fn draw_kinds(scenario: &Scenario, plan: &Plan, random: &mut StdRng) -> Vec<Faul
 fn weight(fault: &Fault) -> u32 {
     match fault {
         Fault::SnapshotWhileServing => 20,
+        // These stand for many faults, since each also draws a file and a harm, or a moment.
+        Fault::DamagedFile => 16,
+        Fault::RepeatedPowerCut => 8,
         Fault::Kill | Fault::Pause | Fault::Partition => 4,
         Fault::LostQuorum => 6,
         _ if fault.is_of_disk() || fault.is_recovery() => 4,
