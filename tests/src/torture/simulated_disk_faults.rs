@@ -148,18 +148,20 @@ impl<'f> DiskFault<'f> {
         Ok(())
     }
 
-    /// The member runs on only after damage to a sector. Otherwise it stops in order first: after a crash, damage to
-    /// the very last write can look like an interrupted write.
+    /// The member runs on only after damage to a sector. Before that damage it is never killed, because a bad sector in
+    /// the very last write then looks like an interrupted write.
     fn draw_damage(&mut self) -> Result<Option<Damage>, Violation> {
+        // After a kill, only the log has the last writes.
+        let signal = if self.random.random() { Signal::KILL } else { Signal::TERM };
         let damage = match self.random.random_range(0..6) {
             0 => {
                 let older = self.while_paused(DiskFault::draw_victim);
                 self.supervisor.keep_busy_for(self.duration)?;
-                self.supervisor.stop(Signal::TERM)?;
+                self.supervisor.stop(signal)?;
                 return Ok(older.put_back().expect(FILES_ARE_THERE));
             }
             1 => {
-                self.supervisor.stop(Signal::TERM)?;
+                self.supervisor.stop(signal)?;
                 self.draw_victim().damage_file(self.random).expect(FILES_ARE_THERE)
             }
             2 | 3 => {
