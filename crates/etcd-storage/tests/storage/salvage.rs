@@ -77,3 +77,23 @@ fn a_destroyed_block_costs_only_its_rows() {
     let (rows, has_lost_rows) = rows_with(directory.path(), &file, &bytes);
     assert!((ROWS * 2 / 3..ROWS).contains(&rows) && has_lost_rows, "{rows}");
 }
+
+/// A member repairs itself only from damage that is reported. Otherwise each of its starts meets the block again.
+#[test]
+fn a_damaged_block_that_only_a_compaction_reads_is_reported() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = write_state(directory.path(), ".sst");
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[5000] ^= 4;
+    fs::write(&file, bytes).unwrap();
+    let storage =
+        Storage::open(&directory.path().join("state"), StorageOptions::default()).unwrap();
+    let mut batch = Batch::new();
+    batch.put(Table::Lease, &1_u64.to_be_bytes(), b"new");
+    storage.commit(batch).unwrap();
+    assert!(storage.damage().is_none());
+
+    let error = storage.compact().unwrap_err();
+    assert!(error.is_damage(), "{error}");
+    assert_eq!(storage.damage().map(|it| it.to_string()), Some(error.to_string()));
+}
