@@ -384,14 +384,16 @@ impl Generation {
 
     /// Passes on the result of a read, and remembers the error if it is damage.
     pub(crate) fn record_damage<T>(&self, read: Result<T, Error>) -> Result<T, Error> {
-        read.inspect_err(|error| {
-            if let Error::Damaged { path, .. } = error
-                && !Revisions::is_file_in(&self.path, Path::new(path))
-            {
-                // Only the first damage is kept.
-                let _ = self.damage.set(error.clone());
-            }
-        })
+        read.inspect_err(|error| self.remember_if_damage(error))
+    }
+
+    fn remember_if_damage(&self, error: &Error) {
+        if let Error::Damaged { path, .. } = error
+            && !Revisions::is_file_in(&self.path, Path::new(path))
+        {
+            // Only the first damage is kept.
+            let _ = self.damage.set(error.clone());
+        }
     }
 
     /// Returns the result of reading a checkpoint. If a file of the checkpoint is damaged, this
@@ -520,6 +522,8 @@ impl Generation {
 
     /// Makes all later writes fail with this error, or with the first one if there were several.
     fn fail(&self, error: &Error) {
+        // RocksDB's compactions read too, and the next write or flush gets their error.
+        self.remember_if_damage(error);
         let _ = self.failure.set(error.clone());
         // After a full disk RocksDB would resume once there is space, and flush on its own.
         self.db.cancel_all_background_work(false);
