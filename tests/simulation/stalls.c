@@ -34,11 +34,11 @@ constexpr int HOT_FIRINGS = 7;
 /// A breakpoint costs processor time, so a hot one is set only in one of so many intervals.
 constexpr uint64_t INTERVALS_PER_HOT_ARMING = 64;
 
-/// Each order of magnitude of a stall's duration is equally likely. A request fits into a short
-/// stall, of up to 128 ms. Half of the runs also have stalls of up to 2 s, which outlast an election.
-constexpr Nanos SHORTEST_STALL = MILLISECOND;
-constexpr uint64_t SHORT_DOUBLINGS = 7;
-constexpr uint64_t LONG_DOUBLINGS = 11;
+/// Each order of magnitude of a stall's duration is equally likely. A client's next request comes
+/// within a short stall, of up to 256 ms. Half of the runs also have stalls of up to 2 s, which outlast an election.
+constexpr Nanos SHORTEST_STALL = 32 * MILLISECOND;
+constexpr uint64_t SHORT_DOUBLINGS = 3;
+constexpr uint64_t LONG_DOUBLINGS = 6;
 /// The stalls of a process add up to a quarter of its time at most, so that it still makes progress.
 constexpr uint64_t TIME_PER_STALL_TIME = 4;
 constexpr Nanos MAX_CREDIT = 4 * SECOND;

@@ -1,12 +1,16 @@
 //! Clients that read and watch from old revisions, as one does that resumes after a long time.
 
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use etcd_proto::etcdserverpb as pb;
 use futures_util::StreamExt as _;
-use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
+use rand::{RngExt, SeedableRng as _};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout_at};
 
 use super::history::{History, SharedHistory};
@@ -23,18 +27,21 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(30);
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(6);
 /// How long a slow reader keeps a stream.
 const SLOW_STAY: Duration = Duration::from_secs(15);
+/// A round of a prompt reader is given up once this many have begun after it.
+const MAX_ROUNDS: usize = 12;
 const COMPACTED: &str = "required revision has been compacted";
 
 /// How a client reads its watch streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reading {
-    /// It leaves soon after it has caught up.
+    /// It leaves soon after it has caught up. Its rounds overlap, so that new ones also meet a member that holds the
+    /// earlier ones up.
     Prompt,
     /// It stays, and often stops reading, so that the member's queue overflows.
     Slow,
 }
 
-/// A client with one request or stream at a time.
+/// A client that begins one round after the other.
 pub(super) struct ReplayClient {
     /// It takes a random one of each for each round.
     pub(super) members: Vec<Proxy>,
@@ -50,25 +57,59 @@ impl ReplayClient {
     /// Runs until it is cancelled.
     pub(super) async fn run(mut self) {
         // A member that lags has its own past, so the client goes back from the revision that each has last reported.
-        let mut revisions = vec![i64::MAX; self.members.len()];
+        let revisions =
+            Vec::from_iter(self.members.iter().map(|_| Arc::new(AtomicI64::new(i64::MAX))));
+        let mut rounds = JoinSet::new();
+        let mut oldest_first = VecDeque::new();
         loop {
             let member = self.random.random_range(..self.members.len());
-            let proxy = self.members[member].clone();
-            let view = self.views.choose(&mut self.random).expect("a view").clone();
-            let distance = log_uniform(&mut self.random, 1..=MAX_DISTANCE) as usize - 1;
-            let start = self.history.lock().events.before(revisions[member], distance);
-            if self.random.random_ratio(1, 5) {
-                self.list(&proxy, &view, start).await;
-            } else if let Some(compacted) =
-                self.watch(&proxy, &view, start, &mut revisions[member]).await
-            {
-                self.watch(&proxy, &view, compacted, &mut revisions[member]).await;
+            let round = Round {
+                proxy: self.members[member].clone(),
+                view: self.views.choose(&mut self.random).expect("a view").clone(),
+                reading: self.reading,
+                reported: Arc::clone(&revisions[member]),
+                random: StdRng::from_rng(&mut self.random),
+                history: self.history.clone(),
+            };
+            match self.reading {
+                Reading::Prompt => oldest_first.push_back(rounds.spawn(round.run())),
+                Reading::Slow => round.run().await,
+            }
+            if oldest_first.len() > MAX_ROUNDS {
+                oldest_first.pop_front().expect("there are rounds").abort();
+            }
+            while let Some(ended) = rounds.try_join_next() {
+                assert!(!ended.is_err_and(|error| error.is_panic()), "a round has panicked");
             }
             self.history.pace.pause(self.pause.mul_f64(self.random.random_range(0.0..2.0))).await;
         }
     }
+}
 
-    async fn list(&mut self, proxy: &Proxy, view: &View, revision: i64) {
+/// One list or watch from an old revision.
+struct Round {
+    proxy: Proxy,
+    view: View,
+    reading: Reading,
+    /// The revision that the member has last reported.
+    reported: Arc<AtomicI64>,
+    random: StdRng,
+    history: SharedHistory,
+}
+
+impl Round {
+    async fn run(mut self) {
+        let distance = log_uniform(&mut self.random, 1..=MAX_DISTANCE) as usize - 1;
+        let start = self.history.lock().events.before(self.reported.load(Relaxed), distance);
+        if self.random.random_ratio(1, 5) {
+            self.list(start).await;
+        } else if let Some(compacted) = self.watch(start).await {
+            self.watch(compacted).await;
+        }
+    }
+
+    async fn list(&mut self, revision: i64) {
+        let (proxy, view) = (&self.proxy, &self.view);
         let epoch = self.history.epoch();
         let (key, range_end) = view.range();
         let serializable = self.random.random();
@@ -88,14 +129,9 @@ impl ReplayClient {
         }
     }
 
-    /// Returns the compact revision, if that has ended the watch. Sets `current` to the member's revision.
-    async fn watch(
-        &mut self,
-        proxy: &Proxy,
-        view: &View,
-        start_revision: i64,
-        current: &mut i64,
-    ) -> Option<i64> {
+    /// Returns the compact revision, if that has ended the watch.
+    async fn watch(&mut self, start_revision: i64) -> Option<i64> {
+        let (proxy, view) = (&self.proxy, &self.view);
         let epoch = self.history.epoch();
         let (key, range_end) = view.range();
         let prev_kv = self.random.random();
@@ -117,8 +153,8 @@ impl ReplayClient {
         let mut next_halt = Instant::now();
         while tokio::time::Instant::now() < end {
             if self.reading == Reading::Slow && Instant::now() >= next_halt {
-                sleep(self.draw_halt()).await;
-                next_halt = Instant::now() + self.draw_halt() / 4;
+                sleep(draw_halt(&mut self.random)).await;
+                next_halt = Instant::now() + draw_halt(&mut self.random) / 4;
             }
             let response = timeout_at(end, responses.next()).await.ok()??;
             let revision = response.header.unwrap_or_default().revision;
@@ -131,7 +167,7 @@ impl ReplayClient {
             } else if response.canceled {
                 return None;
             } else if response.created {
-                *current = revision;
+                self.reported.store(revision, Relaxed);
                 continue;
             }
             // With events, etcd's header has the store's revision, which the watcher may not have reached.
@@ -148,8 +184,8 @@ impl ReplayClient {
         }
         None
     }
+}
 
-    fn draw_halt(&mut self) -> Duration {
-        Duration::from_millis(log_uniform(&mut self.random, 300..=6000))
-    }
+fn draw_halt(random: &mut StdRng) -> Duration {
+    Duration::from_millis(log_uniform(random, 300..=6000))
 }
