@@ -17,14 +17,18 @@ pub(crate) fn from_rocksdb(path: &Path, error: &rocksdb::Error) -> Error {
         || lower.contains("lock hold by")
     {
         Error::InUse { path }
-    } else if error.kind() == ErrorKind::Corruption
-        || (lower.contains("while pread") || lower.contains("while reading"))
-            && lower.contains("input/output error")
-    {
+    } else if error.kind() == ErrorKind::Corruption || is_failed_read(&reason) {
         Error::Damaged { path, reason }
     } else {
         Error::Io { path, reason }
     }
+}
+
+/// Whether RocksDB's text is that of a read which the disk has failed.
+pub(crate) fn is_failed_read(text: &str) -> bool {
+    let lower = text.to_ascii_lowercase();
+    let is_read = lower.contains("while pread") || lower.contains("while reading");
+    is_read && lower.contains("input/output error")
 }
 
 /// Translates an error of opening an existing database, where a missing file is damage.
