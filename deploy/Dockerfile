@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 #
 # The image of one member. From the checkout's root:
-#     docker build --file deploy/Dockerfile --tag etcd-rust:3.7.5-0.2.0 .
+#     docker build --file deploy/Dockerfile --tag etcd-rust:3.7.5-0.3.0 .
 # It takes minutes: RocksDB is compiled too. Give it 8 GB of memory: the server's link alone takes 4.
 
 FROM rust:1.100-bookworm AS build

@@ -2,5 +2,5 @@ apiVersion: v2
 name: etcd
 description: A drop-in replacement for etcd 3.7, in Rust
 type: application
-version: 0.6.0
-appVersion: 3.7.5-0.2.0
+version: 0.7.0
+appVersion: 3.7.5-0.3.0

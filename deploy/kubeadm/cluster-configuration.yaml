@@ -6,4 +6,4 @@ kind: ClusterConfiguration
 etcd:
   local:
     imageRepository: registry.example.com/etcd-rust
-    imageTag: 3.7.5-0.2.0
+    imageTag: 3.7.5-0.3.0

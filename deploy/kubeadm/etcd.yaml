@@ -24,7 +24,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: etcd-rust:3.7.5-0.2.0
+      image: etcd-rust:3.7.5-0.3.0
       imagePullPolicy: IfNotPresent
       command:
         - etcd

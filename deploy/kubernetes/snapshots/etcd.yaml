@@ -55,7 +55,7 @@ spec:
             - name: snapshot
               # Only a complete snapshot replaces the file, which is set aside if its revision is higher.
               command: [/usr/local/bin/etcdctl, pod, --snapshot=/snapshots/even-days.db]
-              image: etcd-rust:3.7.5-0.2.0
+              image: etcd-rust:3.7.5-0.3.0
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
@@ -128,7 +128,7 @@ spec:
             - name: snapshot
               # Only a complete snapshot replaces the file, which is set aside if its revision is higher.
               command: [/usr/local/bin/etcdctl, pod, --snapshot=/snapshots/hourly.db]
-              image: etcd-rust:3.7.5-0.2.0
+              image: etcd-rust:3.7.5-0.3.0
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
@@ -201,7 +201,7 @@ spec:
             - name: snapshot
               # Only a complete snapshot replaces the file, which is set aside if its revision is higher.
               command: [/usr/local/bin/etcdctl, pod, --snapshot=/snapshots/odd-days.db]
-              image: etcd-rust:3.7.5-0.2.0
+              image: etcd-rust:3.7.5-0.3.0
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:
@@ -276,7 +276,7 @@ spec:
                 - restore
                 - /snapshots/$(SNAPSHOT)
                 - --initial-cluster=etcd-0=https://etcd-0.etcd-peers.etcd.svc:2380
-              image: etcd-rust:3.7.5-0.2.0
+              image: etcd-rust:3.7.5-0.3.0
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:

@@ -299,7 +299,7 @@ spec:
             - --replica-domain=etcd-replica-peers.$(POD_NAMESPACE).svc
             - --
             - /usr/local/bin/etcd
-          image: etcd-rust:3.7.5-0.2.0
+          image: etcd-rust:3.7.5-0.3.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
