@@ -30,6 +30,8 @@ struct Progress {
     started: u64,
     passed: u64,
     failed: u64,
+    /// One job could not start a run. The others stop too, so that its error is reported at once.
+    cannot_launch: bool,
     /// Of the seeds that have passed.
     counts: Counts,
 }
@@ -72,7 +74,8 @@ impl Campaign<'_> {
                 }
             };
             let outcome = self.launcher.launch(&scenario, processor, print_if_alone);
-            self.record(&scenario, outcome?);
+            let outcome = outcome.inspect_err(|_| self.progress().cannot_launch = true)?;
+            self.record(&scenario, outcome);
         }
         Ok(())
     }
@@ -80,6 +83,7 @@ impl Campaign<'_> {
     fn next_scenario(&self) -> Option<Scenario> {
         let mut progress = self.progress();
         let is_over = progress.started == self.seeds
+            || progress.cannot_launch
             || progress.failed >= self.options.failures
             || self.end.is_some_and(|end| Instant::now() >= end);
         if is_over {

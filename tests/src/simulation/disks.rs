@@ -52,12 +52,6 @@ impl SimulatedDisk {
 }
 
 impl Disk for SimulatedDisk {
-    fn fill_for(&self, duration: Duration) {
-        self.begin(Trouble::Full { free_bytes: 0 });
-        sleep(duration);
-        self.repair();
-    }
-
     fn freeze_for(&self, duration: Duration) {
         self.send("freeze");
         sleep(duration);

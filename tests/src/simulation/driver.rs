@@ -40,7 +40,7 @@ pub fn drive(options: &Options, print: impl Fn(String)) -> Result<(), Violation>
     let mut random = StdRng::seed_from_u64(scenario.seed);
     let workload = plan::workload(scenario, &mut StdRng::from_rng(&mut random));
     let plan = plan::draw(scenario, &workload, &mut StdRng::from_rng(&mut random));
-    let has_stalls = random.random_ratio(1, 2) && !scenario.without_stalls;
+    let has_stalls = random.random_ratio(3, 4) && !scenario.without_stalls;
     let stalls = if has_stalls { Stalls::On } else { Stalls::Off };
     print(format!("{}; stalls: {stalls:?}; {workload:?}", describe(&plan)));
 

@@ -39,8 +39,10 @@ impl Failures {
 
 /// The disk of one member, real or simulated.
 pub(crate) trait Disk {
-    /// Takes all free space for `duration`.
-    fn fill_for(&self, duration: Duration);
+    /// Takes all free space for `duration`. A simulated disk gets [`Trouble::Full`] instead.
+    fn fill_for(&self, _duration: Duration) {
+        unreachable!("only a real disk is filled with a file");
+    }
 
     /// Blocks all writes for `duration`.
     fn freeze_for(&self, duration: Duration);
