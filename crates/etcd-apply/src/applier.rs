@@ -324,13 +324,10 @@ impl Applier {
         self.keyspace = CallerKeyspace::of(caller, &self.auth, &self.views.lessor);
         let has_room = self.views.quota.has_room(command.cost());
         let answer = self.execute_checked(caller, command, response_use, batch)?;
-        if !has_room {
-            // Other members may have enough space, so the changes stay. The alarm that follows refuses later
-            // commands on all members.
-            if !self.cluster.alarms.has(AlarmType::Nospace) {
-                self.views.quota.report_overrun();
-            }
-            return Err(Refusal::NoSpace.into());
+        // Other members may have enough space, so the command succeeds. The alarm that follows refuses later
+        // commands on all members.
+        if !has_room && !self.cluster.alarms.has(AlarmType::Nospace) {
+            self.views.quota.report_overrun();
         }
         Ok(if response_use == ResponseUse::Needed { answer } else { CommandResponse::Done })
     }

@@ -132,19 +132,19 @@ fn grant(id: i64) -> InternalRaftRequest {
 }
 
 #[test]
-fn commands_that_exceed_the_quota_are_executed() {
+fn commands_that_exceed_the_quota_succeed() {
     let mut harness = Harness::new();
     harness.views.quota.limit_to(1);
-    let refused = Err(Refusal::NoSpace);
-    assert_eq!(harness.apply(command(put_request("a", "1"))), refused);
+    assert_eq!(harness.put("a", "1"), 2);
     let inner = TxnRequest { success: vec![put("b", "1")], ..Default::default() };
     let txn = TxnRequest { success: vec![nested(inner)], ..Default::default() };
     let txn = InternalRaftRequest { txn: Some(txn), ..Default::default() };
-    assert_eq!(harness.apply(txn), refused);
-    assert_eq!(harness.apply(grant(7)), refused);
+    harness.apply(txn).expect("it was proposed before the quota was reached");
+    harness.apply(grant(7)).expect("it was proposed before the quota was reached");
     assert_eq!(harness.views.mvcc.revision(), 3);
     assert!(harness.views.lessor.contains(7));
-    // Other errors take precedence, and commands without a cost are not checked against the quota.
+    assert!(harness.views.quota.overrun().now_or_never().is_some());
+    // Refused commands, and those without a cost, raise no alarm.
     assert_eq!(harness.apply(grant(7)), Err(Refusal::LeaseExists));
     let unknown_lease = PutRequest { lease: 404, ..put_request("a", "1") };
     assert_eq!(harness.apply(command(unknown_lease)), Err(Refusal::LeaseNotFound));
@@ -154,6 +154,7 @@ fn commands_that_exceed_the_quota_are_executed() {
     assert!(harness.apply(compaction(4)).is_ok());
     harness.views.quota.limit_to(1 << 30);
     assert_eq!(harness.put("a", "2"), 5);
+    assert!(harness.views.quota.overrun().now_or_never().is_none());
 }
 
 #[test]

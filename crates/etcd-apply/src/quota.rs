@@ -18,7 +18,7 @@ const HISTORY_DIVISOR: u64 = 10;
 /// The quota and about how much of the storage is in use. It is cheap to clone.
 ///
 /// Storages with the same contents differ in size between members. So the quota must not decide what a
-/// command changes. It only decides whether the caller gets an error, and whether the member proposes a
+/// command changes. It only decides whether the member proposes a client's command, and whether it proposes a
 /// NOSPACE alarm.
 #[derive(Debug, Clone)]
 pub struct Quota {

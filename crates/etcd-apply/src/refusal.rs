@@ -1,8 +1,7 @@
 //! Why a command or a read is refused. The client gets the reason; nothing is broken.
 
 /// The reason of a refusal. A refused command changes nothing, and every member refuses it for the
-/// same reason. The exception is `NoSpace`: a command that was executed also gets it if this member's
-/// storage is over its quota.
+/// same reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The revision was compacted away.
@@ -27,7 +26,7 @@ pub enum Refusal {
     /// The leader that proposed the command was replaced before the command was in the log.
     #[error("etcdserver: leader changed")]
     LeaderChanged,
-    /// A NOSPACE alarm is active, or the command exceeds this member's quota.
+    /// A NOSPACE alarm is active.
     #[error("etcdserver: no space")]
     NoSpace,
     /// A CORRUPT alarm is active.

@@ -71,10 +71,6 @@ impl ClientWrites {
             self.admission.budget().report("prefix-quota", &self.admission.client(caller));
         }
         let answer = reply.and_then(|(reply, ended)| Ok((reply?, ended)));
-        // A full disk stops this member alone. It needs no alarm, which would stop writes in the cluster.
-        if matches!(answer, Err(Error::NoSpace)) && !self.raft.lacks_disk_space() {
-            self.quota.report_overrun(*deadline).await;
-        }
         answer.inspect(|(response, _)| caller.audit(|call| call.note_response(response)))
     }
 

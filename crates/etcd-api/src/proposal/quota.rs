@@ -19,9 +19,11 @@ use crate::{Error, Limits};
 /// Raises an alarm whenever this member has applied a command that its quota has no space for. The
 /// command may come from any member. Runs until it is dropped.
 pub(crate) async fn raise_alarms(quota: Arc<QuotaAlarm>) {
+    // The alarm of any member rejects the following commands.
+    let is_active = |alarms: &Alarms| alarms.has(AlarmType::Nospace);
     loop {
         quota.views.quota.overrun().await;
-        quota.report_overrun(quota.limits.own_deadline()).await;
+        quota.raise_unless(is_active, quota.limits.own_deadline()).await;
     }
 }
 
@@ -47,15 +49,7 @@ impl QuotaAlarm {
         Error::NoSpace
     }
 
-    /// Raises an alarm for a command that is applied already. Does nothing if any member has an
-    /// active NOSPACE alarm, because that alarm rejects the following commands too.
-    pub(crate) async fn report_overrun(&self, deadline: Deadline) {
-        let is_active = |alarms: &Alarms| alarms.has(AlarmType::Nospace);
-        Box::pin(self.raise_unless(is_active, deadline)).await;
-    }
-
-    /// Raises this member's alarm unless `is_active` finds one. Callers box this future: it is
-    /// rare, and would make the future of every write larger.
+    /// Raises this member's alarm unless `is_active` finds one.
     async fn raise_unless(&self, is_active: impl Fn(&Alarms) -> bool, deadline: Deadline) {
         if is_active(&self.views.cluster().alarms) {
             return;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use etcd_apply::Refusal;
 use etcd_budget::Pool;
 use etcd_proto::etcdserverpb::{
     AlarmMember, AlarmType, InternalRaftRequest, PutRequest, RequestOp, TxnRequest, request_op,
@@ -11,7 +10,6 @@ use prost::Message as _;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Request};
 
-use crate::Error;
 use crate::admission::accounting::SMALL_BYTES;
 use crate::call::caller::Caller;
 use crate::harness::{Harness, MEMBER, get, put};
@@ -65,7 +63,7 @@ async fn a_write_that_waits_for_memory_while_the_store_fills_is_not_applied() {
 }
 
 #[tokio::test]
-async fn a_put_that_exceeds_the_quota_when_applied_returns_after_the_alarm() {
+async fn a_put_that_exceeds_the_quota_only_when_it_is_applied_is_acknowledged() {
     let harness = Harness::alone().await;
     harness.views.quota.limit_to(1);
     let (caller, ()) = Caller::split(Request::new(()));
@@ -77,10 +75,9 @@ async fn a_put_that_exceeds_the_quota_when_applied_returns_after_the_alarm() {
         .writer
         .propose_for(&caller, command, &harness.services.components.limits.own_deadline())
         .await;
-    assert_eq!(answer, Err(Error::NoSpace));
-    assert_eq!(alarms(&harness), [NO_SPACE]);
+    answer.expect("an error would tell the client that nothing was written");
     let range = harness.kv().range(get("a")).await.expect("a range").into_inner();
-    assert_eq!(range.count, 1, "it is applied all the same");
+    assert_eq!(range.count, 1);
 }
 
 #[tokio::test]
@@ -92,7 +89,7 @@ async fn another_members_put_raises_the_alarm_too() {
     let command = InternalRaftRequest { put: Some(put("a", "1")), ..Default::default() };
     let deadline = Instant::now() + Duration::from_secs(60);
     let reply = harness.raft.propose(command.encode_to_vec().into(), deadline).await;
-    assert_eq!(reply.expect("applied"), Err(Refusal::NoSpace));
+    reply.expect("applied").expect("no alarm is active yet");
     let raised = timeout(Duration::from_secs(60), async {
         while !harness.views.cluster().alarms.has(AlarmType::Nospace) {
             harness.raft.wait_for_read_index(deadline).await.expect("it leads");
