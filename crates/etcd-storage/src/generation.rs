@@ -523,12 +523,7 @@ impl Generation {
     /// Makes all later writes fail with this error, or with the first one if there were several.
     fn fail(&self, error: &Error) {
         // RocksDB's compactions read too, and the next write or flush gets their error.
-        // A read that has failed only once is no damage, so the next start needs no peer.
-        let was_transient = engine_error::is_failed_read(&error.to_string())
-            && column_families::are_readable(&self.path);
-        if !was_transient {
-            self.remember_if_damage(error);
-        }
+        self.remember_if_damage(error);
         let _ = self.failure.set(error.clone());
         // After a full disk RocksDB would resume once there is space, and flush on its own.
         self.db.cancel_all_background_work(false);

@@ -150,12 +150,6 @@ pub(crate) fn compact(db: &DB) -> Result<(), rocksdb::Error> {
     compacted
 }
 
-/// Whether the disk can read all SST files in `path`. A compaction may remove one meanwhile.
-pub(crate) fn are_readable(path: &Path) -> bool {
-    let mut files = sst_files(path).filter_map(|file| std::fs::File::open(file).ok());
-    files.all(|mut file| std::io::copy(&mut file, &mut std::io::sink()).is_ok())
-}
-
 /// Creates a copy of what the last flush wrote, by hard links.
 pub(crate) fn checkpoint(db: &DB, directory: &Path) -> Result<(), rocksdb::Error> {
     // RocksDB flushes before a checkpoint if its write-ahead log is longer than this.
