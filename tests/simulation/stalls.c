@@ -28,9 +28,14 @@ constexpr int MAX_SITES = 1 << 16;
 
 /// A breakpoint fires once, and is set again after this time.
 constexpr Nanos ARMING_INTERVAL = 100 * MILLISECOND;
-/// Each firing halves the chance of a stall at its site, so rare code, such as the install of a Raft
-/// snapshot, stalls most. A site that has fired this often is hot, and its chance stays.
-constexpr int HOT_FIRINGS = 7;
+/// A site at first stalls in one of so many firings. With a higher chance, the first calls of a long
+/// and rare path would use up the credit.
+constexpr uint64_t COLD_FIRINGS_PER_STALL = 4;
+/// A firing this soon after the site's last one raises its heat, which halves its chance. So rare
+/// code, such as the install of a Raft snapshot, stalls most, even if a run reaches it many times.
+constexpr Nanos HEATING_INTERVAL = 3 * SECOND;
+/// A site with this heat is hot, and its chance stays.
+constexpr int MAX_HEAT = 6;
 /// A breakpoint costs processor time, so a hot one is set only in one of so many intervals.
 constexpr uint64_t INTERVALS_PER_HOT_ARMING = 64;
 
@@ -51,8 +56,9 @@ typedef struct {
 
 typedef struct {
     uint32_t offset;
-    /// In all processes of the run, up to `HOT_FIRINGS`.
-    uint8_t firings;
+    /// These two count the firings in all processes of the run.
+    uint8_t heat;
+    Nanos heats_until;
 } Site;
 
 static struct {
@@ -115,8 +121,9 @@ static int find_site(uintptr_t offset) {
 }
 
 static void maybe_stall(Site *site) {
-    uint64_t firings_per_stall = 2U << site->firings;
-    if (site->firings < HOT_FIRINGS) site->firings++;
+    if (now() < site->heats_until && site->heat < MAX_HEAT) site->heat++;
+    site->heats_until = now() + HEATING_INTERVAL;
+    uint64_t firings_per_stall = COLD_FIRINGS_PER_STALL << site->heat;
     if (!stalls->is_on[own_host()] || draw(DRAW_STALL, firings_per_stall) != 0) return;
     Nanos least = SHORTEST_STALL << draw(DRAW_STALL, stalls->doublings);
     Nanos duration = draw_between(DRAW_STALL, least, 2 * least);
@@ -173,7 +180,7 @@ void arm_stalls(void) {
     armings++;
     for (int at = 0; at < stalls->count; at++) {
         const Site *site = &stalls->sites[at];
-        bool is_due = site->firings < HOT_FIRINGS || (armings + at) % INTERVALS_PER_HOT_ARMING == 0;
+        bool is_due = site->heat < MAX_HEAT || (armings + at) % INTERVALS_PER_HOT_ARMING == 0;
         if (!is_due || replaced_bytes[at] != 0) continue;
         replaced_bytes[at] = program[site->offset];
         program[site->offset] = BREAKPOINT;

@@ -95,7 +95,7 @@ fn draw_kinds(scenario: &Scenario, plan: &Plan, random: &mut StdRng) -> Vec<Faul
 /// Faults that replace or lose a part of a member's state are drawn more often, since silent losses hide there.
 fn weight(fault: &Fault) -> u32 {
     match fault {
-        Fault::SnapshotWhileServing => 20,
+        Fault::SnapshotWhileServing => 30,
         // These stand for many faults, since each also draws a file and a harm, or a moment.
         Fault::DamagedFile => 16,
         Fault::RepeatedPowerCut => 8,

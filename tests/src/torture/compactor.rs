@@ -30,6 +30,9 @@ impl Compactor {
     pub(super) const STEADY: Compactor = Compactor { interval_ms: 2000..=2000, kept: 1..=1 };
     /// Sometimes leaves a long history to watchers, and then gives the members much to remove at once.
     pub(super) const ERRATIC: Compactor = Compactor { interval_ms: 100..=30_000, kept: 1..=1000 };
+    /// Keeps a long history, as Kubernetes does. After a restart or a Raft snapshot, watchers must read it from the disk.
+    pub(super) const LENIENT: Compactor =
+        Compactor { interval_ms: 1000..=30_000, kept: 500..=2000 };
 
     /// Compacts revisions that are in the event log, until it is cancelled.
     pub(super) async fn run(self, members: Vec<Proxy>, mut random: StdRng, history: SharedHistory) {

@@ -207,8 +207,11 @@ impl Starter<'_> {
             all.rotate_left(1);
         }
         self.start_watcher(all.clone(), requested);
-        let is_erratic = self.workload.has(ClientKind::Compactions);
-        let compactor = if is_erratic { Compactor::ERRATIC } else { Compactor::STEADY };
+        let compactor = match self.workload.has(ClientKind::Compactions) {
+            true if self.random.random_ratio(1, 3) => Compactor::LENIENT,
+            true => Compactor::ERRATIC,
+            false => Compactor::STEADY,
+        };
         let compactions = compactor.run(all, self.fork(), self.history.clone());
         self.clients.others.spawn(compactions);
     }
