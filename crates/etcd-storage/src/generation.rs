@@ -575,8 +575,6 @@ fn rocksdb_options(options: &StorageOptions, is_new: bool, cache: &Cache) -> roc
     rocksdb.set_max_background_jobs(2);
     // RocksDB aborts the process if it cannot start a thread.
     rocksdb.set_max_file_opening_threads(1);
-    // Each flush appends to RocksDB's manifest, and a start reads the whole manifest.
-    rocksdb.set_max_manifest_file_size(4 << 20);
     rocksdb.set_compression_type(DBCompressionType::Lz4);
     rocksdb.set_bytes_per_sync(1 << 20);
     // There is only one writer.

@@ -12,6 +12,10 @@ use crate::{Error, engine_error};
 
 /// Options that keep RocksDB from flushing on its own when it is closed or recovers from an error.
 const MANUAL_FLUSH_ONLY: &str = "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0";
+/// Options with which each flush and compaction writes a new manifest, and puts it in place with a rename. A power cut
+/// can tear an append, and RocksDB then refuses the whole manifest.
+const REPLACE_MANIFEST: &str =
+    "max_manifest_file_size=1;max_manifest_space_amp_pct=0;manifest_preallocation_size=0";
 /// The option with the number of files at level 0 that starts a compaction.
 const COMPACTION_TRIGGER: &str = "level0_file_num_compaction_trigger";
 /// The option that turns compactions off.
@@ -52,8 +56,9 @@ impl Family {
 /// whether a missing database is created.
 pub(crate) fn open(options: impl Fn(Family) -> Options, path: &Path) -> Result<DB, Error> {
     let with_path = |error: rocksdb::Error| engine_error::from_rocksdb(path, &error);
+    let settings = [MANUAL_FLUSH_ONLY, REPLACE_MANIFEST].join(";");
     let mut db_options =
-        options(Family::Default).get_options_from_string(MANUAL_FLUSH_ONLY).map_err(with_path)?;
+        options(Family::Default).get_options_from_string(settings).map_err(with_path)?;
     db_options.create_missing_column_families(true);
     // There is no write-ahead log, so one flush must cover all column families.
     db_options.set_atomic_flush(true);

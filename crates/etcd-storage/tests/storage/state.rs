@@ -465,3 +465,20 @@ fn a_start_keeps_the_spare_inodes() {
         .expect("a state");
     assert!(spares.join("0").exists());
 }
+
+/// A power cut can tear an append, and RocksDB does not open a manifest whose last record has a wrong checksum.
+#[test]
+fn no_flush_or_compaction_appends_to_the_manifest_that_a_start_would_read() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let storage = open(directory.path()).expect("a state");
+    let files = directory.path().join("00000001");
+    for step in [Storage::flush, Storage::flush, Storage::compact] {
+        let name = std::fs::read_to_string(files.join("CURRENT")).expect("a file");
+        let manifest = std::fs::File::open(files.join(name.trim_end())).expect("a file");
+        let length = || manifest.metadata().expect("it is open").len();
+        let before = length();
+        put(&storage, Table::Lease, b"key", b"value");
+        step(&storage).expect("written");
+        assert_eq!(length(), before);
+    }
+}
