@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: a115f7fc90d54f25
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set insecure=true`. Checksum: 01c427cbc74eea81
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,snapshots.enabled=true --show-only templates/snapshots.yaml`. Checksum: 932bd00d2b591fbe
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,snapshots.enabled=true --show-only templates/snapshots.yaml`. Checksum: c5b5632d13d0f022
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: a00c85817673f04c
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set metrics.serviceMonitor.enabled=true,metrics.prometheusRule.enabled=true --set metrics.dashboard.enabled=true,tls.enabled=true --show-only templates/monitoring.yaml`. Checksum: 32d4ba8633022fba
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

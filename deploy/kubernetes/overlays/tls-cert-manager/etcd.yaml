@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,tls.certManager.enabled=true --show-only templates/certificates.yaml`. Checksum: 71725699440e6c74
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true,tls.certManager.enabled=true --show-only templates/certificates.yaml`. Checksum: 9b4251456d994005
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: 7f6e5aafcd8ba9c9
+# Generated from deploy/helm by `cargo xtask deploy-check --render`, with `--set tls.enabled=true`. Checksum: 4687f9368cf174a0
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
