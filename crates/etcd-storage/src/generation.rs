@@ -579,6 +579,9 @@ fn rocksdb_options(options: &StorageOptions, is_new: bool, cache: &Cache) -> roc
     rocksdb.set_bytes_per_sync(1 << 20);
     // There is only one writer.
     rocksdb.set_allow_concurrent_memtable_write(false);
+    // At the default level, each flush adds kilobytes to RocksDB's own log. A thread that rotates that log spins
+    // until no other thread writes to it.
+    rocksdb.set_log_level(rocksdb::LogLevel::Warn);
     rocksdb.set_keep_log_file_num(2);
     rocksdb.set_max_log_file_size(1 << 20);
     rocksdb.set_stats_dump_period_sec(0);
