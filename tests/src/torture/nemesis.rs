@@ -27,8 +27,8 @@ const SIMULATED_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Clients that pace themselves work at full speed around the beginning and the end of a fault.
 const BURST_BEFORE: Duration = Duration::from_millis(100);
 const BURST_AFTER: Duration = Duration::from_millis(300);
-/// They also do so in the first part of a recovery, in which members catch up.
-const BURST_IN_RECOVERY: Duration = Duration::from_secs(2);
+/// They also do so in the first part of a recovery, in which members catch up. Stalls stretch an install to seconds.
+const BURST_IN_RECOVERY: Duration = Duration::from_secs(8);
 const RESTART_INTERVAL: Duration = Duration::from_millis(100);
 const LOST_BYTES: Duration = Duration::from_millis(100);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
