@@ -178,7 +178,18 @@ impl RawClient {
     ///
     /// When the connection fails.
     pub fn connect(url: &str) -> RawClient {
-        RawClient::connect_by(url, |socket| socket.set_nodelay(true))
+        RawClient::connect_by(url, |socket| socket.set_nodelay(true), None)
+    }
+
+    /// Connects with a window that allows for many small responses. The HTTP library ends a connection once
+    /// the overhead of unread small frames is half of its window, which a pause of the test can cause.
+    ///
+    /// # Panics
+    ///
+    /// When the connection fails.
+    pub fn connect_with_large_window(url: &str) -> RawClient {
+        const WINDOW_BYTES: u32 = 256 << 20;
+        RawClient::connect_by(url, |socket| socket.set_nodelay(true), Some(WINDOW_BYTES))
     }
 
     /// Connects to the member at `url`. Dropping the client sends a TCP reset, as when the client's
@@ -188,10 +199,14 @@ impl RawClient {
     ///
     /// When the connection fails.
     pub fn connect_to_be_reset(url: &str) -> RawClient {
-        RawClient::connect_by(url, TcpStream::set_zero_linger)
+        RawClient::connect_by(url, TcpStream::set_zero_linger, None)
     }
 
-    fn connect_by(url: &str, prepare: fn(&TcpStream) -> io::Result<()>) -> RawClient {
+    fn connect_by(
+        url: &str,
+        prepare: fn(&TcpStream) -> io::Result<()>,
+        window_bytes: Option<u32>,
+    ) -> RawClient {
         let address = url.strip_prefix("http://").expect("a URL without TLS").to_owned();
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().expect("a runtime");
@@ -200,6 +215,7 @@ impl RawClient {
             prepare(&socket).expect("a socket");
             let mut builder = http2::Builder::new(TokioExecutor::new());
             builder.max_concurrent_reset_streams(1 << 16).max_send_buf_size(4 << 20);
+            builder.initial_connection_window_size(window_bytes);
             let connected = builder.handshake(TokioIo::new(socket)).await;
             let (sender, connection) = connected.expect("HTTP/2");
             tokio::spawn(connection);

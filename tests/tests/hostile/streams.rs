@@ -54,7 +54,7 @@ fn very_many_watches_are_created_at_once_on_one_stream() {
     let server = Server::start(&[]);
     let create = wire::bytes(1, &wire::bytes(1, b"k"));
     let call = (0..WATCHES).fold(Call::new("Watch/Watch"), |call, _| call.message(&create));
-    let connection = server.connect();
+    let connection = RawClient::connect_with_large_window(&server.member.client_url);
     let stream = connection.open(call.unfinished());
     eventually("all watchers", || {
         assert!(stream.is_pending(), "the stream has ended");
