@@ -15,6 +15,8 @@ use crate::{Member, Signal, growth};
 
 /// The run's clients know only port 2379.
 const HIDDEN_PORT: &str = ":12379";
+/// A part of the line with which a member waits until the operator corrects its flags.
+const SECOND_CLUSTER: &str = "refusing to bootstrap a second cluster";
 
 /// One act on a cluster.
 pub(super) struct Operator<'n> {
@@ -223,8 +225,11 @@ impl Operator<'_> {
     fn run_until_ready_or_refused(&mut self, index: usize) -> Result<(), Violation> {
         let member = &mut self.nemesis.cluster.members[index];
         member.start();
-        let hangs = member.stays_unready(TIMEOUT) && !member.process().has_exited();
-        Property::Recovery.require(!hangs, || format!("{} neither serves nor exits", member.name))
+        let waits = member.stays_unready(TIMEOUT) && !member.process().has_exited();
+        // After a restore, the cluster has another id than the original flags give.
+        let says_why = member.process().find_line(SECOND_CLUSTER, Duration::ZERO).is_some();
+        let evidence = || format!("{} neither serves nor refuses", member.name);
+        Property::Recovery.require(!waits || says_why, evidence)
     }
 
     fn save_snapshot(&mut self) -> Result<PathBuf, Violation> {
