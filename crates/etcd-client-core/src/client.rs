@@ -312,6 +312,8 @@ impl Client {
         }
         match method.kind {
             Kind::AtMostOnce => matches!(error, Error::Unreachable(_)),
+            // That lasts as long as a restore, and the deadline's error would hide the reason.
+            Kind::Repeatable if error.is("the keyspace is closed for a restore") => false,
             _ => error.is_unavailable(),
         }
     }

@@ -14,7 +14,9 @@ use etcd_tests::operator::{
 };
 use etcd_tests::process::server_is_ours;
 use etcd_tests::wait::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Etcdutl, Fixture, Member, Release, Signal};
+use etcd_tests::{
+    Cluster, ClusterConfig, Etcdctl, Etcdutl, Fixture, Member, Release, Scrape, Signal,
+};
 use pb::tenant_keyspace_request::Action;
 
 use crate::in_place::terminal::paste;
@@ -44,13 +46,17 @@ fn assert_has(outcome: Result<String, String>, part: &str) {
     assert!(said.contains(part), "{part} in {said}");
 }
 
-/// Asks by gRPC, since etcdctl would repeat a call that a closed keyspace refuses.
+/// etcdctl must ask only once. If it went on until its deadline, it would report that instead of the reason.
 #[track_caller]
 fn assert_closed(member: &Member, user: &str) {
-    assert_has(
-        login(member, user).get_prefix("k").map(|_| String::new()).map_err(|it| it.message),
-        CLOSED,
-    );
+    let ranges = || {
+        let scrape = Scrape::of(&member.client_url);
+        let started = scrape.with_prefix(r#"grpc_server_started_total{grpc_method="Range","#);
+        started.map(|(_, count)| count as u64).sum::<u64>()
+    };
+    let before = ranges();
+    assert_has(run(member, user, "get k", ""), CLOSED);
+    assert_eq!(ranges(), before + 1);
 }
 
 fn enable_auth(member: &Member) {
