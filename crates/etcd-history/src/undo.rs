@@ -3,6 +3,7 @@
 mod revisions;
 pub(super) mod step;
 mod later;
+mod snapshot;
 pub(super) mod plan;
 pub(super) mod slips;
 mod quotas;
@@ -22,11 +23,10 @@ use self::kubernetes::Findings;
 use self::kubernetes::services::{self, Past};
 use self::report::{Report, Scope};
 use self::revisions::Revisions;
+use self::snapshot::Snapshot;
 use self::step::{Status, Step};
 use crate::past::keys::Keys;
-use crate::past::memory::Memory;
 use crate::past::reader::PastReader;
-use crate::past::snapshot_file;
 use crate::past::tenant;
 use crate::past::time::{Found, GivenTime};
 
@@ -74,19 +74,19 @@ enum Source {
     Snapshot(PathBuf),
 }
 
-struct Plan {
+struct Plan<'s> {
     steps: Vec<Step>,
     /// A reason to demand `--force`.
     doubt: Option<String>,
     /// The revisions that another run would have to read again.
     sources: Vec<i64>,
+    snapshot: Option<Snapshot<'s>>,
 }
 
 impl Source {
     fn of(args: &ParsedArgs) -> Result<Source> {
         let flags = ["to", "to-revision", "revision", "from-snapshot"];
         args.check_once(&["to-revision", "from-snapshot"])?;
-        tenant::check(args)?;
         match flags.into_iter().filter(|name| args.is_set(name)).collect::<Vec<_>>()[..] {
             ["to"] => GivenTime::of_flag(args, "to").map(Source::Time),
             ["to-revision"] => match args.int("to-revision") {
@@ -102,9 +102,10 @@ impl Source {
     }
 
     /// Says how the command is understood, and makes its plan.
-    async fn plan(&self, args: &ParsedArgs, reader: &PastReader) -> Result<Plan> {
+    async fn plan(&self, args: &ParsedArgs, reader: &PastReader) -> Result<Plan<'_>> {
         let keys = &reader.keys;
         let mut sources = Vec::new();
+        let mut snapshot = None;
         let (values, snapshot_revision, is_before_all) = match *self {
             Source::Time(time) => {
                 let Found { revision, time_micros, .. } =
@@ -125,10 +126,12 @@ impl Source {
                 print_error(&format!("Taking back what revision {revisions} did to {keys}.\n"));
                 let (steps, doubt) = plan::before(reader, revisions).await?;
                 sources.extend(revisions.0.iter().flat_map(|it| [it.start() - 1, *it.end()]));
-                return Ok(Plan { steps: select(args, reader, steps).await?, doubt, sources });
+                let steps = select(args, reader, steps).await?;
+                return Ok(Plan { steps, doubt, sources, snapshot });
             }
             Source::Snapshot(ref path) => {
-                let (revision, values) = snapshot_file::read(path, keys, Memory::UNBOUNDED)?;
+                let (revision, values) =
+                    snapshot.insert(Snapshot::open(path, reader).await?).read(keys)?;
                 print_error(&format!(
                     "Taking {keys} back to the snapshot {} of revision {revision}.\n",
                     quote(path.as_os_str().as_encoded_bytes())
@@ -146,7 +149,8 @@ impl Source {
             None if deletes && is_before_all => Some(slips::BEFORE_ALL.to_owned()),
             doubt => doubt.flatten(),
         };
-        Ok(Plan { steps, doubt, sources })
+        let doubt = snapshot.as_mut().and_then(|it| it.doubt.take()).or(doubt);
+        Ok(Plan { steps, doubt, sources, snapshot })
     }
 }
 
@@ -169,10 +173,10 @@ async fn undo(args: &ParsedArgs) -> Result {
     };
     check(slips::stray_word(args))?;
     let (reader, printer) = PastReader::connect(args, keys).await?;
-    let Plan { mut steps, doubt, sources } = source.plan(args, &reader).await?;
-    let past = match &source {
-        Source::Snapshot(path) => Past::Snapshot(path),
-        _ => sources.first().map_or(Past::Nowhere, |revision| Past::Revision(*revision)),
+    let Plan { mut steps, doubt, sources, snapshot } = source.plan(args, &reader).await?;
+    let past = match &snapshot {
+        Some(snapshot) => Past::Snapshot(snapshot),
+        None => sources.first().map_or(Past::Nowhere, |revision| Past::Revision(*revision)),
     };
     let mut findings = Findings { doubts: Vec::from_iter(doubt), notes: Vec::new() };
     kubernetes::check(args, &reader, &mut steps, past, &mut findings).await;

@@ -108,6 +108,48 @@ fn a_new_user_gets_the_keys_of_another_only_if_that_is_meant() {
 }
 
 #[test]
+fn an_undo_from_a_snapshot_writes_into_the_tenants_keyspace() {
+    with_hoster(|hoster| {
+        let [tenant, neighbour] = ["a", "b"].map(|user| hoster.client(user));
+        tenant.put("/k", "own").expect("a put");
+        neighbour.put("/k", "foreign").expect("a put");
+        let undo = |user| format!("undo --prefix / --yes --from-snapshot={}", hoster.save(user));
+        let [own, foreign, whole] = ["a", "b", "root"].map(undo);
+        let refusal = |command: &str| hoster.etcdctl("root").fail(&words(command));
+        for undo in [&own, &whole] {
+            tenant.delete_prefix("/k").expect("a deletion");
+            assert!(refusal(&format!("{foreign} --tenant=a")).contains(FOREIGN_FILE));
+            let said = refusal(&format!("{own} --only-deleted"));
+            assert!(said.contains("add --tenant a"), "{said}");
+            as_root(hoster, &format!("{undo} --tenant=a"));
+            assert_eq!(Vec::from_iter(contents(&tenant)), [("/k".into(), "own".into())]);
+        }
+        assert_eq!(
+            Vec::from_iter(contents(&hoster.client("root")).into_keys()),
+            ["/a//k", "/b//k"]
+        );
+
+        tenant.delete_prefix("/k").expect("a deletion");
+        hoster.etcdctl("a").succeed(&words(&own));
+        assert_eq!(contents(&tenant).len(), 1);
+    });
+}
+
+#[test]
+fn deleting_a_tenant_with_a_keyspace_keeps_the_keys_of_a_role_that_it_does_not_have() {
+    with_hoster(|hoster| {
+        assert_applied_without_warning(hoster, "a=/a/");
+        // The etcdctl of 0.2.0 leaves this behind when it applies a file from before the keyspace.
+        as_root(hoster, "role grant-permission etcdctl-tenant/a readwrite /old/ --prefix");
+        let root = hoster.client("root");
+        root.put("/old/k", "").expect("a put");
+        hoster.client("a").put("k", "").expect("a put");
+        as_root(hoster, "tenant delete a --delete-keys --yes");
+        assert_eq!(Vec::from_iter(contents(&root).into_keys()), ["/old/k"]);
+    });
+}
+
+#[test]
 fn a_half_restored_state_needs_force() {
     with_hoster(|hoster| {
         let source = lose_large_keys(hoster);

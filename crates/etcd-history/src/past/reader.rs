@@ -27,7 +27,7 @@ use tonic::Code;
 
 use crate::past::keys::Keys;
 use crate::past::memory::Memory;
-use crate::past::tenant;
+use crate::past::tenant::{self, Tenant};
 
 const PAGE_KEYS: usize = 1000;
 /// The single keys that one txn reads: the default of `--max-txn-ops`.
@@ -69,6 +69,8 @@ pub(crate) struct PastReader {
     pub(crate) current: i64,
     /// It reads no keys before this revision, and no changes up to it. Zero unless root reads a tenant's keyspace.
     pub(crate) first_revision: i64,
+    /// Whose keyspace root reads.
+    pub(crate) tenant: Option<Tenant>,
     /// The bound of a range from the archive, which is known only after its last page.
     pub(crate) memory: Memory,
     timeout: Option<Duration>,
@@ -78,7 +80,7 @@ impl PastReader {
     pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(PastReader, Printer)> {
         let Settings { args, config, printer } = Settings::read(args).await?;
         let timeout = args.is_set("command-timeout").then_some(config.command_timeout);
-        let (client, first_revision) =
+        let (client, first_revision, tenant) =
             tenant::enter(&args, Client::connect(config).await?.patient()).await?;
         let Keys { key, range_end, .. } = keys.clone();
         let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
@@ -89,7 +91,7 @@ impl PastReader {
             response => response?.header.unwrap_or_default().revision,
         };
         let memory = Memory::UNBOUNDED;
-        Ok((PastReader { client, keys, current, first_revision, memory, timeout }, printer))
+        Ok((PastReader { client, keys, current, first_revision, tenant, memory, timeout }, printer))
     }
 
     fn is_before_keyspace(&self, revision: i64) -> bool {

@@ -44,10 +44,31 @@ pub(crate) struct Record {
 }
 
 /// The snapshot's revision, and those of `keys` that are live at it.
-pub(crate) fn read(path: &Path, keys: &Keys, mut memory: Memory) -> Result<(i64, Values)> {
-    let mut values = Values::new();
-    let revision =
-        SnapshotFile::open(path)?.for_each_record(|Record { is_deletion, kv, .. }| {
+pub(crate) fn read(path: &Path, keys: &Keys, memory: Memory) -> Result<(i64, Values)> {
+    SnapshotFile::open(path)?.read("", keys, memory)
+}
+
+impl SnapshotFile<'_> {
+    pub(crate) fn open(path: &Path) -> Result<SnapshotFile<'_>> {
+        let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
+        check_hash(&file).map_err(|failure| damaged(path, failure))?;
+        let reader = BoltReader::of(file).map_err(|error| damaged(path, error))?;
+        Ok(SnapshotFile { path, reader })
+    }
+
+    /// Like [`read`], for the keys in a keyspace of the file. They have the names that its tenant uses.
+    pub(crate) fn read(
+        &self,
+        keyspace: &str,
+        keys: &Keys,
+        mut memory: Memory,
+    ) -> Result<(i64, Values)> {
+        let mut values = Values::new();
+        let revision = self.for_each_record(|Record { is_deletion, mut kv, .. }| {
+            if !kv.key.starts_with(keyspace.as_bytes()) || kv.key.len() == keyspace.len() {
+                return Ok(());
+            }
+            kv.key = kv.key.slice(keyspace.len()..);
             if is_deletion {
                 memory.release(values.remove(&kv.key));
             } else if keys.contains(&kv.key) {
@@ -57,15 +78,7 @@ pub(crate) fn read(path: &Path, keys: &Keys, mut memory: Memory) -> Result<(i64,
             }
             Ok(())
         })?;
-    Ok((revision, values))
-}
-
-impl SnapshotFile<'_> {
-    pub(crate) fn open(path: &Path) -> Result<SnapshotFile<'_>> {
-        let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
-        check_hash(&file).map_err(|failure| damaged(path, failure))?;
-        let reader = BoltReader::of(file).map_err(|error| damaged(path, error))?;
-        Ok(SnapshotFile { path, reader })
+        Ok((revision, values))
     }
 
     /// Passes all records to `visit`, the oldest first. Returns the snapshot's revision, which is its compact revision

@@ -21,6 +21,15 @@ pub(crate) const FLAG: Flag = Flag::new(
 pub const EARLIER_TIMELINE: &str =
     "For a time before the last restore of the cluster, take the keys from the continuous backup:";
 
+pub(crate) const CLOSED_IN_FILE: &str =
+    "the keyspace was closed when the snapshot was saved, so its keys may be half restored";
+
+/// The keyspace that `--tenant` names.
+pub(crate) struct Tenant {
+    pub(crate) user: String,
+    pub(crate) keyspace_id: u64,
+}
+
 /// The commands that follow [`EARLIER_TIMELINE`]. With a bump in the file, the cluster would need one too.
 pub fn commands_for_earlier_timeline(user: &str) -> [String; 2] {
     let user = shell_word(user.as_bytes());
@@ -30,7 +39,7 @@ pub fn commands_for_earlier_timeline(user: &str) -> [String; 2] {
     ]
 }
 
-/// Checks the flag of a command that can also read a file, whose keys already have the names to use.
+/// Checks the flag of a command that reads a file without a cluster, which alone knows the tenant's keyspace.
 pub(crate) fn check(args: &ParsedArgs) -> Result {
     match args.is_set(FLAG.name) && args.is_set("from-snapshot") {
         true => Err(conflict("from-snapshot", FLAG.name)),
@@ -38,16 +47,22 @@ pub(crate) fn check(args: &ParsedArgs) -> Result {
     }
 }
 
-/// The client for the keys that the command line means, and the [first revision](first_revision) that it may read.
-pub(super) async fn enter(args: &ParsedArgs, client: Client) -> Result<(Client, i64)> {
+/// The client for the keys that the command line means, the [first revision](first_revision) that it may read, and
+/// the tenant.
+pub(super) async fn enter(
+    args: &ParsedArgs,
+    client: Client,
+) -> Result<(Client, i64, Option<Tenant>)> {
     if !args.is_set(FLAG.name) {
-        return Ok((client, 0));
+        return Ok((client, 0, None));
     }
     args.check_once(&[FLAG.name])?;
     let name = args.text(FLAG.name);
     let list = list(&client).await?;
     let keyspace = keyspace_of(&list, &name).ok_or_else(|| Failure::error(no_keyspace(&name)))?;
-    Ok((client.in_namespace(Namespace::new(keyspace)), first_revision(&list, keyspace)))
+    let user = list.users.iter().find(|user| user.name == name);
+    let tenant = user.map(|it| Tenant { user: it.name.clone(), keyspace_id: it.keyspace_id });
+    Ok((client.in_namespace(Namespace::new(keyspace)), first_revision(&list, keyspace), tenant))
 }
 
 /// The revision since which the keys of a prefix are those of its keyspace. One that was never open has no history.
@@ -72,6 +87,14 @@ pub(crate) async fn list(client: &Client) -> Result<TenantListResponse> {
 pub(crate) fn keyspace_of<'l>(list: &'l TenantListResponse, name: &str) -> Option<&'l str> {
     let user = list.users.iter().find(|user| user.name == name)?;
     Some(user.keyspace.as_str()).filter(|keyspace| !keyspace.is_empty())
+}
+
+/// The doubt about a snapshot that is not this user's.
+pub(crate) fn foreign_file(user: &str) -> String {
+    format!(
+        "the snapshot is not from the present keyspace of the user {}, so its keys may be another tenant's",
+        quote(user)
+    )
 }
 
 pub(crate) fn no_keyspace(name: &str) -> String {

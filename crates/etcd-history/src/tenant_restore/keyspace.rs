@@ -103,12 +103,7 @@ impl Keyspace {
     /// Doubts a snapshot that is not this keyspace's. Any may fill a keyspace that is new, or whose migration is unfinished.
     pub(super) fn doubt_foreign_file(&self) -> Option<String> {
         let was_never_open = self.stored().is_some_and(|it| it.create_revision == 0);
-        (self.is_assigned && !was_never_open).then(|| {
-            format!(
-                "the snapshot is not from the present keyspace of the user {}, so its keys may be another tenant's",
-                quote(&self.user)
-            )
-        })
+        (self.is_assigned && !was_never_open).then(|| tenant::foreign_file(&self.user))
     }
 
     /// Zero if the keyspace is yet to be created.

@@ -14,14 +14,12 @@ use super::keyspace::Keyspace;
 use super::target::Target;
 use crate::past::reader::{PastReader, Replayed, Values, detach, is_lost};
 use crate::past::snapshot_file::{Record, SnapshotFile};
-use crate::past::tenant::{EARLIER_TIMELINE, commands_for_earlier_timeline};
+use crate::past::tenant::{CLOSED_IN_FILE, EARLIER_TIMELINE, commands_for_earlier_timeline};
 use crate::past::time::{Found, GivenTime, UNKNOWN_REVISION};
 use crate::undo::plan::compacted;
 
 /// How many leases are looked up at a time.
 const CONCURRENT_LOOKUPS: usize = 16;
-const CLOSED_IN_FILE: &str =
-    "the keyspace was closed when the snapshot was saved, so its keys may be half restored";
 
 pub(super) enum Source {
     Time(GivenTime),
@@ -171,19 +169,14 @@ fn read_file(
     let rows = file.keyspaces()?;
     let own_row = rows.iter().find(|row| keyspace.is_own(row.id));
     let own = own_row.map(|row| &row.prefix).or(keyspaces.get(&keyspace.user));
-    let own = own.map_or("", String::as_str);
-    let wanted = format!("{own}{prefix}");
-    let revision = file.for_each_record(|Record { is_deletion, kv, .. }| {
-        if !kv.key.starts_with(wanted.as_bytes()) || kv.key.len() == own.len() {
-            return Ok(());
-        }
-        let key = [keyspace.prefix.as_bytes(), &kv.key[own.len()..]].concat();
-        if is_deletion {
-            target.remove(&key);
-            return Ok(());
-        }
-        target.put(&key, &kv, 0)
-    })?;
+    let mut own = own.map_or("", String::as_str);
+    let mut revision = copy_keys(&file, own, prefix, keyspace, target)?;
+    // A restore of the cluster keeps the newest users, so the file's keys may be from before the tenant's move.
+    let is_user_newer = !own.is_empty() && !rows.iter().any(|row| row.prefix == own);
+    if is_user_newer && !prefix.is_empty() && target.keys().next().is_none() {
+        own = "";
+        revision = copy_keys(&file, own, prefix, keyspace, target)?;
+    }
     let place =
         if own.is_empty() { String::new() } else { format!("the keyspace {} of ", quote(own)) };
     print_error(&format!(
@@ -212,6 +205,28 @@ fn read_file(
     let absolute = std::path::absolute(path)?;
     let flag = format!("--from-snapshot={}", shell_word(absolute.as_os_str().as_encoded_bytes()));
     Ok(Origin { revision, flag, cluster_revisions: Vec::new(), doubts })
+}
+
+/// Gives the target the keys with `prefix` in the file's keyspace `own`. Returns the file's revision.
+fn copy_keys(
+    file: &SnapshotFile<'_>,
+    own: &str,
+    prefix: &str,
+    keyspace: &Keyspace,
+    target: &mut Target,
+) -> Result<i64> {
+    let wanted = format!("{own}{prefix}");
+    file.for_each_record(|Record { is_deletion, kv, .. }| {
+        if !kv.key.starts_with(wanted.as_bytes()) || kv.key.len() == own.len() {
+            return Ok(());
+        }
+        let key = [keyspace.prefix.as_bytes(), &kv.key[own.len()..]].concat();
+        if is_deletion {
+            target.remove(&key);
+            return Ok(());
+        }
+        target.put(&key, &kv, 0)
+    })
 }
 
 /// Doubts a prefix that reaches into the keyspace of one of the file's users.

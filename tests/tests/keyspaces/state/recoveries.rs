@@ -53,6 +53,34 @@ fn a_restored_keyspace_is_open_only_for_the_tenant_that_had_it() {
 }
 
 #[test]
+fn a_tenant_moves_into_its_keyspace_again_after_a_restore_to_before_its_move() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let (member, archive) = with_archive(&fixture);
+    enable_auth(&member);
+    let revision = login(&member, "root").put("/old/k", "moved").expect("a put");
+    let move_from = |member: &Member, flags| {
+        let source = format!("--from-snapshot={}", save_snapshot(member, fixture.home()));
+        run(member, "root", &format!("tenant restore ann --yes {source} {flags}"), "")
+    };
+    login(&member, "root").put("later", "").expect("a put");
+    move_from(&member, "--prefix=/old/ --keyspace=/a/").expect("a move");
+    add_tenant(&member, "ann", "/a/");
+    archive.wait_for(login(&member, "ann").put("k", "").expect("a put"));
+
+    let flag = format!("--to-revision={revision}");
+    let restore = |it: &Member| drop(archive.restore(it, &[&flag]).expect("a restore"));
+    with_restored(restore, |restored| {
+        assert_has(move_from(restored, "--prefix= --force"), "has no such keys");
+        assert_has(move_from(restored, "--prefix=/old/"), "may be another tenant's");
+        move_from(restored, "--prefix=/old/ --force").expect("a move");
+        assert_eq!(ok(restored, "ann", "get / z"), "/old/k\nmoved\n");
+    });
+}
+
+#[test]
 fn the_printed_commands_open_a_keyspace_that_a_restore_of_the_cluster_has_left_closed() {
     if !server_is_ours() {
         return;

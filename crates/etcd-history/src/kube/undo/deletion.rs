@@ -101,8 +101,8 @@ async fn announce_deletion(reader: &PastReader, root: &Place<'_>) -> Result<Dele
     };
     let deletion = deletion.ok_or_else(|| {
         Failure::error(format!(
-            "the history has no deletion of {root} below {}. Check the name, -n and --etcd-prefix. If the \
-             deletion is compacted, {ELSEWHERE}",
+            "the history has no deletion of {root} below {}. Check the name, -n, --etcd-prefix and \
+             --tenant. If the deletion is compacted, {ELSEWHERE}",
             quote(root.prefix)
         ))
     })?;

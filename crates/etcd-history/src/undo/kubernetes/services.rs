@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::path::Path;
 
 use bytes::Bytes;
 use etcd_cli::quote;
@@ -13,16 +12,15 @@ use etcd_kube::{Address, Conflict, Place, Services};
 
 use super::{Findings, current};
 use crate::past::keys::Keys;
-use crate::past::memory::Memory;
 use crate::past::reader::{PastReader, Values};
-use crate::past::snapshot_file;
+use crate::undo::snapshot::Snapshot;
 use crate::undo::step::{Status, Step};
 
 /// Where IPAddresses are found that the command line does not name.
 #[derive(Clone, Copy)]
 pub(crate) enum Past<'p> {
     Revision(i64),
-    Snapshot(&'p Path),
+    Snapshot(&'p Snapshot<'p>),
     Nowhere,
 }
 
@@ -148,14 +146,7 @@ async fn reservations(
         Past::Revision(revision) => {
             reader.values(keys.clone(), revision).await?.unwrap_or_default()
         }
-        Past::Snapshot(path) => {
-            snapshot_file::read(
-                path,
-                &Keys::range(first.clone(), successor(last)),
-                Memory::UNBOUNDED,
-            )?
-            .1
-        }
+        Past::Snapshot(snapshot) => snapshot.read(&Keys::range(first.clone(), successor(last)))?.1,
         Past::Nowhere => Values::new(),
     };
     let now = reader.values(keys, reader.current).await?.unwrap_or_default();

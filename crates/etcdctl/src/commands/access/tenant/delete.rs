@@ -67,7 +67,9 @@ impl<'c> Deletion<'c> {
         if let Some(sharer) = sharer.filter(|_| is_prefix) {
             return Err(refusal(sharer, "has this keyspace: delete that user"));
         }
-        let written = permissions.iter().flatten().filter(|it| allows_writes(it)).cloned();
+        // A user with a keyspace has no role, so the keys of that role are not its own.
+        let granted = permissions.iter().flatten().filter(|_| assigned.is_none());
+        let written = granted.filter(|it| allows_writes(it)).cloned();
         let listed = list.users.iter().find(|it| it.name == user && assigned.is_none());
         let deletion = Deletion {
             client,

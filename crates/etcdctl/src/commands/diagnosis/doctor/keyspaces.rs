@@ -77,7 +77,8 @@ fn missing(tenants: &TenantListResponse) -> Vec<Finding> {
             );
             let name = shell_word(user.name.as_bytes());
             Finding::new("keyspace-missing", message)
-                .note("Restore it from its own snapshot. Only if it may be empty, use `etcdctl tenant apply --force`.")
+                .note("Restore it from its own snapshot. If it has moved from a prefix of this cluster, use root's new snapshot.")
+                .note("Only if it may be empty, use `etcdctl tenant apply --force`.")
                 .run(format!("etcdctl tenant restore {name} --from-snapshot FILE --prefix PREFIX"))
         })
         .collect()
