@@ -17,6 +17,8 @@ use crate::{Member, Signal, growth};
 const HIDDEN_PORT: &str = ":12379";
 /// A part of the line with which a member waits until the operator corrects its flags.
 const SECOND_CLUSTER: &str = "refusing to bootstrap a second cluster";
+/// The line with which a member says that its id was removed from the cluster.
+const REMOVED: &str = "data-dir used by this member must be removed";
 
 /// One act on a cluster.
 pub(super) struct Operator<'n> {
@@ -60,7 +62,12 @@ impl Operator<'_> {
             member.set_flag("--election-timeout", "10000");
         }
         self.run_until_ready_or_refused(self.target)?;
+        // If the member has been replaced since, these flags give it the id of its predecessor.
+        let is_removed = self.member().process().find_line(REMOVED, Duration::ZERO).is_some();
         self.leave_uncorrected(&[self.target])?;
+        if is_removed {
+            self.kill_and_wipe();
+        }
         self.member().arguments = original;
         self.with_joining_flags(Self::supervise_until_it_writes)
     }
