@@ -99,7 +99,14 @@ pub(crate) struct Changes {
     revisions: Vec<KeyRevision>,
     /// Invariant: the indexes of all tombstones in `revisions`, ascending.
     tombstones: Vec<u32>,
+    /// Nearly always `None`.
+    jumps: Option<Box<VersionJumps>>,
 }
+
+/// The stored puts whose version is not that of the put before them plus one: their indexes in `revisions`, ascending,
+/// and their versions. A recovery gives a key another lease with a put that keeps its version.
+#[derive(Debug, Default)]
+struct VersionJumps(Vec<(usize, i64)>);
 
 /// The revision of a change and the length of its record, in 16 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,6 +155,7 @@ impl KeyHistory {
                 lease: 0,
                 revisions: vec![KeyRevision::new(revision, None)],
                 tombstones: vec![0],
+                jumps: None,
             })),
         }
     }
@@ -173,6 +181,9 @@ impl KeyHistory {
         }
         changes.revisions.push(KeyRevision::new(revision, len));
         changes.lease = lease;
+        if let Change::Load { version, .. } = change {
+            changes.set_newest_version(version);
+        }
     }
 
     /// The state of the key at the main revision `at`; `None` if it does not exist there.
@@ -329,7 +340,8 @@ impl KeyHistory {
             let mut revisions = Vec::with_capacity(2);
             revisions.push(KeyRevision { main, sub, len: Some(len) });
             let tombstones = Vec::new();
-            let changes = Changes { create_revision, version, lease, revisions, tombstones };
+            let changes =
+                Changes { create_revision, version, lease, revisions, tombstones, jumps: None };
             *self = KeyHistory::Many(Box::new(changes));
         }
         match self {
@@ -349,13 +361,17 @@ impl Changes {
         let change = self.revisions[index];
         let record_bytes = change.len?.get();
         let earlier_tombstones = self.tombstones.partition_point(|&other| (other as usize) < index);
-        let (create_revision, version) = match earlier_tombstones.checked_sub(1) {
-            None => (self.create_revision, self.version + index as i64),
+        let (create_revision, first, first_version) = match earlier_tombstones.checked_sub(1) {
+            None => (self.create_revision, 0, self.version),
             Some(last) => {
                 let first = self.tombstones[last] as usize + 1;
-                (self.revisions[first].main, (index - first) as i64 + 1)
+                (self.revisions[first].main, first, 1)
             }
         };
+        let mut jumps = self.jumps.iter().flat_map(|jumps| &jumps.0).copied();
+        let jump = jumps.rfind(|(at, _)| (first..=index).contains(at));
+        let (base, base_version) = jump.unwrap_or((first, first_version));
+        let version = base_version + (index - base) as i64;
         let lease = (index + 1 == self.revisions.len()).then_some(self.lease);
         Some(KeyState {
             revision: change.revision(),
@@ -364,6 +380,15 @@ impl Changes {
             lease,
             record_bytes,
         })
+    }
+
+    /// Gives the newest change, a put, the version that its record has. Members load different parts of a history, so
+    /// they would otherwise count different versions.
+    fn set_newest_version(&mut self, version: i64) {
+        let newest = self.revisions.len() - 1;
+        if self.state(newest).is_some_and(|counted| counted.version != version) {
+            self.jumps.get_or_insert_default().0.push((newest, version));
+        }
     }
 
     fn compact(&mut self, revision: i64, dropped: &mut Vec<(Revision, Kind)>) {
@@ -380,6 +405,10 @@ impl Changes {
         self.tombstones.retain(|&index| index as usize >= first);
         for index in &mut self.tombstones {
             *index -= u32::try_from(first).expect("fewer than 2^32 changes");
+        }
+        if let Some(jumps) = &mut self.jumps {
+            jumps.0.retain(|(index, _)| *index >= first);
+            jumps.0.iter_mut().for_each(|(index, _)| *index -= first);
         }
     }
 
@@ -445,6 +474,29 @@ mod tests {
         assert_eq!(lengths, [0, 10 + 2 + 2, 10 + 2 + 3, 10 + 4 + 2]);
         dropped(&mut history, 20_000);
         assert_eq!(history.newest().unwrap().record_bytes, lengths[3]);
+    }
+
+    #[test]
+    fn a_loaded_put_has_the_version_of_its_record_whatever_was_loaded_before_it() {
+        let load = |version| Change::Load { create_revision: 4, version, lease: 0, bytes: 0 };
+        // A recovery has repeated version 2, and release 0.2.0 has then skipped version 3.
+        let stored = [(3, 0, Change::Tombstone), (4, 0, load(1)), (5, 0, load(2))];
+        let stored = [&stored[..], &[(6, 0, load(2)), (7, 0, load(4))]].concat();
+        for first in 0..stored.len() {
+            for compacted in 2..=8 {
+                let mut history = history_of(&stored[first..]);
+                history.push(Revision { main: 8, sub: 0 }, PUT);
+                history.push(Revision { main: 9, sub: 0 }, Change::Tombstone);
+                history.push(Revision { main: 10, sub: 0 }, PUT);
+                dropped(&mut history, compacted);
+                let versions = [(4, 1), (5, 2), (6, 2), (7, 4), (8, 5), (10, 1)];
+                let oldest = stored[first].0.max(compacted);
+                for (at, version) in versions.into_iter().filter(|(at, _)| *at >= oldest) {
+                    let found = history.at(at).map(|state| state.version);
+                    assert_eq!(found, Some(version), "{at}, from {first}, compacted {compacted}");
+                }
+            }
+        }
     }
 
     #[test]
