@@ -42,7 +42,8 @@ pub struct KeepAlive {
     is_measuring: bool,
     /// The interval of pings while calls are pending.
     ping_interval: Option<Duration>,
-    pings_while_idle: bool,
+    /// HTTP/2 watches a stream of gRPC while it is idle. A framed stream needs pings for that.
+    is_framed: bool,
     last_response: Instant,
     last_ping: Instant,
     unanswered_pings: u32,
@@ -56,7 +57,7 @@ impl KeepAlive {
         min_timeout: Duration,
         round_trip: Duration,
         ping_interval: Option<Duration>,
-        pings_while_idle: bool,
+        is_framed: bool,
     ) -> KeepAlive {
         let now = Instant::now();
         KeepAlive {
@@ -66,7 +67,7 @@ impl KeepAlive {
             busy_since: now,
             is_measuring: true,
             ping_interval,
-            pings_while_idle,
+            is_framed,
             last_response: now,
             last_ping: now,
             unanswered_pings: 0,
@@ -76,12 +77,11 @@ impl KeepAlive {
     /// The next action, and when it is due.
     pub fn next(&self, pending: &PendingCalls) -> (Instant, Action) {
         if pending.is_empty() {
-            let action = if self.pings_while_idle { Action::Ping } else { Action::None };
+            let action = if self.is_framed { Action::Ping } else { Action::None };
             return (self.last_response + IDLE_PING_INTERVAL, action);
         }
-        // A large request needs its time on the network.
-        let transfer =
-            Duration::from_millis(pending.bytes_before_response() as u64 * 1000 / MIN_BANDWIDTH);
+        let unnoticed_bytes = if self.is_framed { 0 } else { pending.bytes_before_response() };
+        let transfer = Duration::from_millis(unnoticed_bytes as u64 * 1000 / MIN_BANDWIDTH);
         let timeout = self.timing.silence_timeout(self.round_trip).max(self.min_timeout) + transfer;
         let deadline = self.last_response + timeout;
         match self.ping_interval.map(|interval| self.last_ping + interval) {
@@ -139,10 +139,21 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn keep_alive(round_trip: Duration, pings_while_idle: bool) -> KeepAlive {
+    fn keep_alive(round_trip: Duration, is_framed: bool) -> KeepAlive {
         let timing =
             Timing { heartbeat_interval: SECOND / 10, election_timeout: SECOND, pre_vote: true };
-        KeepAlive::new(timing, Duration::ZERO, round_trip, None, pings_while_idle)
+        KeepAlive::new(timing, Duration::ZERO, round_trip, None, is_framed)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_request_prolongs_the_timeout_only_on_a_stream_of_grpc() {
+        let mut pending = PendingCalls::new(1);
+        let context = vec![0; MIN_BANDWIDTH as usize * 5].into();
+        pending.insert(PeerCall::new(Message { context, ..ping_request() }).0);
+        for (is_framed, seconds) in [(false, 7), (true, 2)] {
+            let action = keep_alive(Duration::ZERO, is_framed).next(&pending).1;
+            assert_eq!(action, Action::Close(SECOND * seconds), "framed: {is_framed}");
+        }
     }
 
     #[tokio::test(start_paused = true)]
