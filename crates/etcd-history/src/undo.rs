@@ -76,8 +76,8 @@ enum Source {
 
 struct Plan<'s> {
     steps: Vec<Step>,
-    /// A reason to demand `--force`.
-    doubt: Option<String>,
+    /// Reasons to demand `--force`.
+    doubts: Vec<String>,
     /// The revisions that another run would have to read again.
     sources: Vec<i64>,
     snapshot: Option<Snapshot<'s>>,
@@ -127,7 +127,7 @@ impl Source {
                 let (steps, doubt) = plan::before(reader, revisions).await?;
                 sources.extend(revisions.0.iter().flat_map(|it| [it.start() - 1, *it.end()]));
                 let steps = select(args, reader, steps).await?;
-                return Ok(Plan { steps, doubt, sources, snapshot });
+                return Ok(Plan { steps, doubts: Vec::from_iter(doubt), sources, snapshot });
             }
             Source::Snapshot(ref path) => {
                 let (revision, values) =
@@ -149,8 +149,8 @@ impl Source {
             None if deletes && is_before_all => Some(slips::BEFORE_ALL.to_owned()),
             doubt => doubt.flatten(),
         };
-        let doubt = snapshot.as_mut().and_then(|it| it.doubt.take()).or(doubt);
-        Ok(Plan { steps, doubt, sources, snapshot })
+        let about_file = snapshot.as_mut().and_then(|it| it.doubt.take());
+        Ok(Plan { steps, doubts: about_file.into_iter().chain(doubt).collect(), sources, snapshot })
     }
 }
 
@@ -173,12 +173,12 @@ async fn undo(args: &ParsedArgs) -> Result {
     };
     check(slips::stray_word(args))?;
     let (reader, printer) = PastReader::connect(args, keys).await?;
-    let Plan { mut steps, doubt, sources, snapshot } = source.plan(args, &reader).await?;
+    let Plan { mut steps, doubts, sources, snapshot } = source.plan(args, &reader).await?;
     let past = match &snapshot {
         Some(snapshot) => Past::Snapshot(snapshot),
         None => sources.first().map_or(Past::Nowhere, |revision| Past::Revision(*revision)),
     };
-    let mut findings = Findings { doubts: Vec::from_iter(doubt), notes: Vec::new() };
+    let mut findings = Findings { doubts, notes: Vec::new() };
     kubernetes::check(args, &reader, &mut steps, past, &mut findings).await;
     let report = Report::new(printer, &steps, "restore")?;
     if args.is_true("diff") {

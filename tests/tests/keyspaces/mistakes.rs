@@ -116,6 +116,9 @@ fn an_undo_from_a_snapshot_writes_into_the_tenants_keyspace() {
         let undo = |user| format!("undo --prefix / --yes --from-snapshot={}", hoster.save(user));
         let [own, foreign, whole] = ["a", "b", "root"].map(undo);
         let refusal = |command: &str| hoster.etcdctl("root").fail(&words(command));
+        // `--force` overrides all doubts, so none may hide another.
+        let said = refusal(&format!("{foreign} --tenant=a"));
+        assert!(said.contains(FOREIGN_FILE) && said.contains("of another cluster"), "{said}");
         for undo in [&own, &whole] {
             tenant.delete_prefix("/k").expect("a deletion");
             assert!(refusal(&format!("{foreign} --tenant=a")).contains(FOREIGN_FILE));

@@ -8,7 +8,7 @@ use etcd_client_core::Client;
 use etcd_console::Result;
 use etcd_console::arguments::conflict;
 use etcd_namespace::Namespace;
-use etcd_proto::etcdserverpb::{TenantListRequest, TenantListResponse};
+use etcd_proto::etcdserverpb::{TenantListRequest, TenantListResponse, TenantUser};
 
 pub(crate) const FLAG: Flag = Flag::new(
     "tenant",
@@ -39,7 +39,8 @@ pub fn commands_for_earlier_timeline(user: &str) -> [String; 2] {
     ]
 }
 
-/// Checks the flag of a command that reads a file without a cluster, which alone knows the tenant's keyspace.
+/// Refuses `--tenant` beside `--from-snapshot`, for a command that reads the file offline. Only the cluster knows a
+/// tenant's keyspace.
 pub(crate) fn check(args: &ParsedArgs) -> Result {
     match args.is_set(FLAG.name) && args.is_set("from-snapshot") {
         true => Err(conflict("from-snapshot", FLAG.name)),
@@ -59,10 +60,11 @@ pub(super) async fn enter(
     args.check_once(&[FLAG.name])?;
     let name = args.text(FLAG.name);
     let list = list(&client).await?;
-    let keyspace = keyspace_of(&list, &name).ok_or_else(|| Failure::error(no_keyspace(&name)))?;
-    let user = list.users.iter().find(|user| user.name == name);
-    let tenant = user.map(|it| Tenant { user: it.name.clone(), keyspace_id: it.keyspace_id });
-    Ok((client.in_namespace(Namespace::new(keyspace)), first_revision(&list, keyspace), tenant))
+    let user = user_with_keyspace(&list, &name);
+    let user = user.ok_or_else(|| Failure::error(no_keyspace(&name)))?;
+    let client = client.in_namespace(Namespace::new(user.keyspace.as_str()));
+    let tenant = Tenant { user: name, keyspace_id: user.keyspace_id };
+    Ok((client, first_revision(&list, &user.keyspace), Some(tenant)))
 }
 
 /// The revision since which the keys of a prefix are those of its keyspace. One that was never open has no history.
@@ -84,9 +86,11 @@ pub(crate) async fn list(client: &Client) -> Result<TenantListResponse> {
     }
 }
 
-pub(crate) fn keyspace_of<'l>(list: &'l TenantListResponse, name: &str) -> Option<&'l str> {
-    let user = list.users.iter().find(|user| user.name == name)?;
-    Some(user.keyspace.as_str()).filter(|keyspace| !keyspace.is_empty())
+pub(crate) fn user_with_keyspace<'l>(
+    list: &'l TenantListResponse,
+    name: &str,
+) -> Option<&'l TenantUser> {
+    list.users.iter().find(|user| user.name == name && !user.keyspace.is_empty())
 }
 
 /// The doubt about a snapshot that is not this user's.

@@ -31,7 +31,7 @@ impl Keyspace {
     /// The keyspace of a user, or that of `--keyspace` if it has none.
     pub(super) async fn find(args: &ParsedArgs, client: &Client, user: &str) -> Result<Keyspace> {
         let tenants = tenant::list(client).await?;
-        let assigned = tenant::keyspace_of(&tenants, user).map(str::to_owned);
+        let assigned = tenant::user_with_keyspace(&tenants, user).map(|it| it.keyspace.clone());
         let given = args.is_set("keyspace").then(|| args.text("keyspace"));
         let is_assigned = assigned.is_some();
         let prefix = match (assigned, given) {
