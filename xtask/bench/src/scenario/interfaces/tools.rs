@@ -45,7 +45,7 @@ pub(super) async fn import(mut caller: Caller<'_>) -> Result<()> {
     let connection = caller.connect().await?;
     while caller.goes_on().await {
         round += 1;
-        let prefix = format!("{}/{round}/", str::from_utf8(&own)?);
+        let prefix = format!("{}/{round}/k", str::from_utf8(&own)?);
         call(&caller, &format!("import {} --yes --dest-prefix {prefix}", file.display())).await?;
         expect_key(&connection, &[prefix.as_bytes(), &caller.stored_key()[1..]].concat()).await?;
     }
