@@ -80,8 +80,9 @@ impl KeepAlive {
             let action = if self.is_framed { Action::Ping } else { Action::None };
             return (self.last_response + IDLE_PING_INTERVAL, action);
         }
-        let unnoticed_bytes = if self.is_framed { 0 } else { pending.bytes_before_response() };
-        let transfer = Duration::from_millis(unnoticed_bytes as u64 * 1000 / MIN_BANDWIDTH);
+        // A stream of gRPC is silent while a large request is on its way. A framed stream gets keep-alives meanwhile.
+        let request_bytes = if self.is_framed { 0 } else { pending.bytes_before_response() };
+        let transfer = Duration::from_millis(request_bytes as u64 * 1000 / MIN_BANDWIDTH);
         let timeout = self.timing.silence_timeout(self.round_trip).max(self.min_timeout) + transfer;
         let deadline = self.last_response + timeout;
         match self.ping_interval.map(|interval| self.last_ping + interval) {
