@@ -13,11 +13,13 @@ use crate::checkout::Checkout;
 use crate::codegen;
 use results::Results;
 
-/// The pages with figures, and the templates of their generated blocks.
-const PAGES: [(&str, &str); 2] = [
-    ("README.md", include_str!("figures/readme.txt")),
-    ("deploy/manual/performance.md", include_str!("figures/performance.txt")),
-];
+/// The templates of the generated blocks.
+const README: &str = include_str!("figures/readme.txt");
+const PERFORMANCE: &str = include_str!("figures/performance.txt");
+
+/// The pages with figures, and their templates.
+const PAGES: [(&str, &str); 2] =
+    [("README.md", README), ("deploy/manual/performance.md", PERFORMANCE)];
 
 /// Options of `figures`.
 #[derive(clap::Args)]

@@ -21,11 +21,10 @@ const DIRECTORY: &str = "figures";
 
 /// The benchmark's arguments for each run beside etcd. Each lasts long enough to give its published
 /// percentiles a thousand samples. The templates state the durations.
-const BESIDE_ETCD: [&str; 12] = [
+const BESIDE_ETCD: [&str; 11] = [
     "--only=kubernetes --runs=3 --duration=10",
-    "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=5 --duration=5",
+    "--only=idle,ordinary-day,control-plane,requests,watch,leases --runs=3 --duration=5",
     "--load=put, Go library --load=put, Go library, 16 clients --load=get by etcd's benchmark --load=get, Go library, 16 clients --runs=10 --duration=3",
-    "--only=interfaces --runs=3 --duration=6",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --runs=3 --duration=20",
     "--only=large-cluster --load=three members --nodes=1000 --go-client --kubernetes=1.38 --runs=3 --duration=20",
     "--only=large-cluster --load=three members --nodes=2500,10000,20000 --duration=300",
@@ -35,6 +34,9 @@ const BESIDE_ETCD: [&str; 12] = [
     "--only=life --pods=20000 --load=hashkv --runs=3",
     "--only=shapes --load=logins --runs=3",
 ];
+
+/// Only the rows that the page shows are measured.
+const INTERFACES: &str = "--only=interfaces --runs=3 --duration=6";
 
 /// This server runs with each of these sets of variables, beside itself without them. `$cluster` is a
 /// directory that the members share.
@@ -73,17 +75,32 @@ pub(super) fn measure(
         ("kubernetes", kubernetes.trim().replace(" v", " ")),
     ]);
     results.add_failovers(&runs.failovers(server)?, &runs.failovers(&etcd)?);
-    for arguments in BESIDE_ETCD {
-        results.add_benchmark(&runs.benchmark(server, &etcd, arguments)?, "")?;
+    let mut interfaces = flags(INTERFACES);
+    interfaces.extend(published_interfaces().map(|row| format!("--load={row}")));
+    for flags in [interfaces].into_iter().chain(BESIDE_ETCD.map(flags)) {
+        results.add_benchmark(&runs.benchmark(server, &etcd, &flags)?, "")?;
     }
     fs::write(directory.join("backup.key"), "B".repeat(42) + "A=")?;
     for (name, variables) in OPTIONS {
         let script = directory.join(name);
         write_wrapper(&script, variables)?;
-        let report = runs.benchmark(&script, server, WITH_OPTIONS)?;
+        let report = runs.benchmark(&script, server, &flags(WITH_OPTIONS))?;
         results.add_benchmark(&report, &format!(" with {name}"))?;
     }
     Ok(results)
+}
+
+/// Splits arguments into flags, whose values may have spaces.
+fn flags(arguments: &str) -> Vec<String> {
+    arguments.split("--").skip(1).map(|flag| format!("--{}", flag.trim_end())).collect()
+}
+
+/// The rows of the scenario `interfaces` that the page on performance shows.
+fn published_interfaces() -> impl Iterator<Item = &'static str> {
+    super::PERFORMANCE.lines().filter_map(|line| {
+        let (_, first_figure) = line.split_once("{this; ")?;
+        first_figure.split_once(": one; ").map(|(row, _)| row)
+    })
 }
 
 struct Runs<'a> {
@@ -95,12 +112,10 @@ struct Runs<'a> {
 }
 
 impl Runs<'_> {
-    fn benchmark(&self, server: &Path, other: &Path, arguments: &str) -> Result<String> {
-        self.once(server, arguments, || {
+    fn benchmark(&self, server: &Path, other: &Path, flags: &[String]) -> Result<String> {
+        self.once(server, &flags.join(" "), || {
             let report = self.directory.join("report.json");
-            let flags = arguments.split("--").skip(1);
-            let mut words: Vec<OsString> =
-                flags.map(|flag| format!("--{}", flag.trim_end()).into()).collect();
+            let mut words = Vec::from_iter(flags.iter().map(OsString::from));
             for (flag, path) in [
                 ("--against", other),
                 ("--kube-apiserver", self.kube_apiserver),
