@@ -7,6 +7,8 @@ pub mod protobuf;
 mod simple;
 pub mod range;
 
+use std::fmt::Write as _;
+
 use etcd_cli::{Failure, Format, quote, table};
 use etcd_proto::mvccpb::KeyValue;
 
@@ -80,9 +82,13 @@ impl Printer {
 
 /// The text itself if it is one printable word, and else in quotes, with escapes.
 pub fn word(text: impl AsRef<[u8]>) -> String {
-    let (text, quoted) = (text.as_ref(), quote(&text));
+    let (text, mut quoted) = (text.as_ref(), quote(&text));
     let is_plain = quoted.len() == text.len() + 2 && !text.is_empty() && !text.contains(&b' ');
-    if is_plain { quoted[1..quoted.len() - 1].to_owned() } else { quoted }
+    if is_plain {
+        quoted.pop();
+        quoted.remove(0);
+    }
+    quoted
 }
 
 /// Escapes backslashes and what is not printable, in text that ends its line or has a cell of its own.
@@ -93,7 +99,11 @@ pub fn escape(text: &[u8]) -> String {
 
 /// Puts each item on a line.
 pub fn lines(items: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
-    items.into_iter().map(|item| format!("{item}\n")).collect()
+    let mut text = String::new();
+    for item in items {
+        writeln!(text, "{item}").expect("writing to a string cannot fail");
+    }
+    text
 }
 
 /// Formats a lease id as Go does: with a sign instead of the two's complement.

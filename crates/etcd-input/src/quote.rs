@@ -8,8 +8,10 @@ use icu_properties::props::{GeneralCategory, GeneralCategoryGroup};
 
 /// The text in double quotes, with escapes for unprintable characters and invalid UTF-8.
 pub fn quote(text: impl AsRef<[u8]>) -> String {
-    let mut quoted = String::from('"');
-    for chunk in text.as_ref().utf8_chunks() {
+    let text = text.as_ref();
+    let mut quoted = String::with_capacity(text.len() + 2);
+    quoted.push('"');
+    for chunk in text.utf8_chunks() {
         escape(chunk.valid(), &mut quoted);
         for byte in chunk.invalid() {
             write!(quoted, "\\x{byte:02x}").expect("writing to a string cannot fail");
@@ -37,8 +39,11 @@ pub fn printable(text: &str) -> String {
 
 /// As in Go: letters, marks, numbers, punctuation, symbols, and the plain space.
 pub fn is_printable(char: char) -> bool {
+    if char.is_ascii() {
+        return !char.is_ascii_control();
+    }
     let unprintable = GeneralCategoryGroup::Other.union(GeneralCategoryGroup::Separator);
-    char == ' ' || !unprintable.contains(CodePointMapData::<GeneralCategory>::new().get(char))
+    !unprintable.contains(CodePointMapData::<GeneralCategory>::new().get(char))
 }
 
 fn escape(text: &str, quoted: &mut String) {

@@ -8,8 +8,8 @@ use serde::de::DeserializeOwned;
 
 /// The longest object. It may have many keys, but by default a member takes values of up to 1.5 MiB.
 const MAX_OBJECT_BYTES: u64 = 256 << 20;
-/// The least text that is read at a time.
-const CHUNK_BYTES: u64 = 1 << 20;
+/// The least text that is read at a time. It is still in the processor's cache when it is parsed.
+const CHUNK_BYTES: u64 = 64 << 10;
 
 pub(super) struct Objects<R> {
     text: R,
@@ -52,7 +52,7 @@ impl<R: BufRead> Objects<R> {
     }
 
     fn advance(&mut self, length: usize) {
-        self.line += self.rest()[..length].iter().filter(|byte| **byte == b'\n').count() as u64;
+        self.line += memchr::memchr_iter(b'\n', &self.rest()[..length]).count() as u64;
         self.parsed += length;
     }
 

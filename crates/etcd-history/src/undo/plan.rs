@@ -52,6 +52,7 @@ pub(crate) async fn to_values(
     if !reader.scan(reader.current, compare).await? {
         return Err(overtaken());
     }
+    steps.reserve(values.len());
     let absent = values.into_values().filter_map(|deleted| Step::new(None, Some(deleted)));
     steps.extend(absent.filter(is_wanted));
     steps.sort_by(|one, other| one.key.cmp(&other.key));

@@ -1,5 +1,8 @@
 //! Prints the plan of an undo or an import, and its result.
 
+use std::borrow::Cow;
+use std::fmt;
+
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use etcd_cli::{Format, ParsedArgs, print_error, shell_word, table};
 use etcd_console::output::{Printer, lines, unsupported};
@@ -30,6 +33,18 @@ pub(crate) struct Scope<'a> {
     pub(crate) is_prefix: bool,
 }
 
+/// What is shown of one step.
+struct Row {
+    action: Cow<'static, str>,
+    key: String,
+}
+
+impl fmt::Display for Row {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, {}", self.action, self.key)
+    }
+}
+
 impl Report {
     pub(crate) fn new(printer: Printer, steps: &[Step], creation: &'static str) -> Result<Report> {
         match printer.format {
@@ -57,7 +72,7 @@ impl Report {
             let current = current.await?.ok_or_else(plan::overtaken)?;
             let mut text = String::new();
             for step in steps {
-                text += &(self.row(step).join(", ") + "\n");
+                text += &lines([self.row(step)]);
                 if step.status == Status::Planned {
                     text += &diff::of_plan(self.printer, &step.event(current.get(&step.key)));
                 }
@@ -113,21 +128,22 @@ impl Report {
         Ok(())
     }
 
-    fn row(&self, step: &Step) -> Vec<String> {
+    fn row(&self, step: &Step) -> Row {
         let action = match step.status {
-            Status::Planned => step.action(self.creation).to_owned(),
-            Status::Unknown => step.status.name().to_owned(),
-            status => format!("leave ({})", status.name()),
+            Status::Planned => step.action(self.creation).into(),
+            Status::Unknown => step.status.name().into(),
+            status => format!("leave ({})", status.name()).into(),
         };
-        vec![action, self.printer.word(&step.key)]
+        Row { action, key: self.printer.word(&step.key) }
     }
 
     fn rows<'s>(&self, steps: impl Iterator<Item = &'s Step>) -> String {
-        let rows: Vec<_> = steps.map(|step| self.row(step)).collect();
-        match self.printer.format {
-            Format::Table if !rows.is_empty() => table(&["action", "key"], &rows),
-            _ => lines(rows.iter().map(|row| row.join(", "))),
+        let rows = steps.map(|step| self.row(step));
+        if self.printer.format != Format::Table {
+            return lines(rows);
         }
+        let cells = Vec::from_iter(rows.map(|row| vec![row.action.into_owned(), row.key]));
+        if cells.is_empty() { String::new() } else { table(&["action", "key"], &cells) }
     }
 }
 

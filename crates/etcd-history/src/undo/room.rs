@@ -69,8 +69,12 @@ async fn store_shortage(reader: &PastReader, steps: &[Step], free: u64) -> Optio
     let row = |step: &Step| ROW_BYTES + step.key.len().max(step.target_bytes as usize);
     let stored = planned().map(row).sum::<usize>() as u64;
     let checked = (puts.min(TXN_KEYS) * CHECKED_PUT_BYTES) as u64;
+    let needed_by_etcd = stored * BBOLT_GROWTH + checked;
+    if needed_by_etcd < free {
+        return None;
+    }
     let (needed, extent, verb) = match reader.is_etcd().await {
-        true => (stored * BBOLT_GROWTH + checked, "up to", "could"),
+        true => (needed_by_etcd, "up to", "could"),
         false => (stored + checked, "about", "would"),
     };
     (needed >= free).then(|| {
