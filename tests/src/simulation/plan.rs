@@ -97,7 +97,7 @@ fn weight(fault: &Fault) -> u32 {
     match fault {
         Fault::SnapshotWhileServing => 30,
         // These stand for many faults, since each also draws a file and a harm, or a moment.
-        Fault::DamagedFile => 16,
+        Fault::DamagedFile | Fault::FlakyDisk => 16,
         Fault::RepeatedPowerCut => 8,
         Fault::Kill | Fault::Pause | Fault::Partition => 4,
         Fault::LostQuorum => 6,
