@@ -1,5 +1,6 @@
 //! Data directories and backup archives of every earlier format open whole.
 
+use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_tests::backup::Archive;
 use etcd_tests::operator::{assert_fails, assert_refuses, command, etcdutl, listing};
 use etcd_tests::process::Signal;
@@ -9,6 +10,7 @@ use etcd_tests::{Client, Etcdctl, member::Member};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use tonic::Code;
 
 /// The directory of a killed member, and what its release said of it. It has forty keys of which one
 /// was deleted and one has a lease, a compaction, and a user with a role.
@@ -86,6 +88,21 @@ const FORMAT_8: Written = Written {
     hash: 3_940_643_203,
     member: 0x8e9e_05c5_2164_694d,
 };
+
+/// Written by release 0.3.0, with the same files as [`FORMAT_5`]. `etcdctl tenant apply` has turned on the tenant rules,
+/// and limited the prefix `k` to its 39 keys.
+const FORMAT_9: Written = Written {
+    fixture: "fixtures/data-format-9.tar.gz",
+    revision: 44,
+    hash: 3_867_120_528,
+    member: 0x8e9e_05c5_2164_694d,
+};
+
+/// Written by release 0.3.0: a killed member with authentication, its backup and the key file. Each of [`TENANTS`] has a
+/// keyspace and `max-leases: 1`. It has put the key `k` twice, compacted the first value, and granted a lease.
+const KEYSPACES_FORMAT_9: &str = "fixtures/data-format-9-with-keyspaces.tar.gz";
+/// Their names, and the revisions of their first values. All of the second tenant is only in the Raft log.
+const TENANTS: [(&str, i64); 2] = [("flushed", 2), ("logged", 4)];
 
 /// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.
 const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
@@ -182,13 +199,50 @@ fn data_of_format_8_open_whole() {
 }
 
 #[test]
-fn data_of_format_8_keep_their_limits() {
-    let home = unpack(FORMAT_8.fixture);
+fn data_of_format_9_open_whole() {
+    check_opens_whole(&FORMAT_9);
+}
+
+#[test]
+fn data_of_the_formats_8_and_9_keep_their_limits() {
+    for written in [FORMAT_8, FORMAT_9] {
+        let home = unpack(written.fixture);
+        let mut member = Member::standalone(home.path());
+        member.start_serving();
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
+        let refusal = etcdctl.fail(&["put", "k99", "value"]);
+        assert!(refusal.contains("has max-keys 39"), "{}: {refusal}", written.fixture);
+    }
+}
+
+#[test]
+fn data_and_an_archive_of_format_9_keep_their_keyspaces() {
+    let home = unpack(KEYSPACES_FORMAT_9);
     let mut member = Member::standalone(home.path());
+    check_keyspaces(&mut member);
+
+    let new_home = tempfile::tempdir().expect("a temporary folder");
+    let mut restored = Member::standalone(new_home.path());
+    let key = format!("--backup-key-file={}", home.path().join("backup.key").display());
+    let archive = Archive::in_directory(&home.path().join("archive"));
+    archive.restore(&restored, &[&key, "--bump-revision=0", "--old-users"]).expect("a restore");
+    check_keyspaces(&mut restored);
+}
+
+fn check_keyspaces(member: &mut Member) {
     member.start_serving();
-    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]);
-    let refusal = etcdctl.fail(&["put", "k99", "value"]);
-    assert!(refusal.contains("has max-keys 39"), "{refusal}");
+    for (name, first_revision) in TENANTS {
+        let tenant = member.client().login(name, "secret").expect("its password");
+        let stored = tenant.get_prefix("k").expect("readable");
+        let pairs = Vec::from_iter(stored.iter().map(|it| (&it.key[..], &it.value[..])));
+        assert_eq!(pairs, [(&b"k"[..], &b"new"[..])], "{name}");
+        let first =
+            RangeRequest { key: "k".into(), revision: first_revision, ..Default::default() };
+        assert_eq!(tenant.range(first).expect_err("compacted").code, Code::OutOfRange, "{name}");
+        assert_eq!(tenant.leases().expect("readable").len(), 1, "{name}");
+        let refusal = tenant.grant(0, 60).expect_err("it owns a lease").message;
+        assert!(refusal.contains("max-leases 1"), "{name}: {refusal}");
+    }
 }
 
 /// Three killed members, whose states have applied none of their forty puts. The second has missed the last ten. The
@@ -301,6 +355,15 @@ fn an_archive_of_release_0_2_0_is_restored_and_continued() {
         restore_and_continue(&FORMAT_8, FORMAT_8.fixture),
         "8, 2027-01-08T13:25:52.277434Z, -, 127.0.0.1:49044, PUT, k7\n\
          42, 2027-01-08T14:26:06.044088Z, -, 127.0.0.1:55204, DELETE, k7\n"
+    );
+}
+
+#[test]
+fn an_archive_of_release_0_3_0_is_restored_and_continued() {
+    assert_eq!(
+        restore_and_continue(&FORMAT_9, FORMAT_9.fixture),
+        "8, 2027-01-10T13:27:23.191443Z, -, 127.0.0.1:38896, PUT, k7\n\
+         42, 2027-01-10T13:27:25.423927Z, -, 127.0.0.1:39190, DELETE, k7\n"
     );
 }
 
