@@ -27,15 +27,15 @@ pub(super) const ALONE: &[Part] = parts![
     "kubernetes" => "cargo xtask suites --server=$SERVER --only=kubernetes",
     "robustness" => "ETCD_TEST_ROUNDS=1 cargo xtask suites --server=$SERVER --only=robustness",
     "client-suites" => "cargo xtask suites --server=$SERVER --only=rust,python",
+    // A node has priority over other processes, so these ten API servers would starve beside one.
+    "keyspaces" => scenario!("keyspaces"),
 ];
 
-/// These mostly wait, so they run side by side. The long ones start early, but `keyspaces` not with the first:
-/// the start of its ten API servers fills the processors, and so does the start of a node.
+/// These mostly wait, so they run side by side. The long ones start early.
 pub(super) const WAITING: &[Part] = parts![
     "helm" => scenario!("helm"),
     "kubeadm_move" => scenario!("kubeadm_move"),
     "procedures" => scenario!("procedures"),
-    "keyspaces" => scenario!("keyspaces"),
     "undo" => scenario!("undo"),
     "packages" => "cargo xtask dist-check",
     "debian_move" => scenario!("debian_move"),
