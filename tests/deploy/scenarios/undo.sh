@@ -176,6 +176,8 @@ kubectl patch pvc data --namespace prod --patch 'metadata: {$deleteFromPrimitive
 say "a bad apply is taken back"
 CHANGED=$(kubectl set image deployment/web web=shop:1.28 --namespace prod --field-manager helm --output jsonpath='{.metadata.resourceVersion}')
 eventually prints shop:1.28 kubectl get pod --namespace prod --output jsonpath='{..spec.containers[0].image}'
+# This is the controller's last write. Undo would leave an object that changes after the plan.
+kubectl wait --for jsonpath='{.status.updatedReplicas}'=1 deployment/web --namespace prod --timeout 5m
 documented kubernetes-history/undo-a-bad-apply-1 <<< y
 documented kubernetes-history/undo-a-bad-apply-2
 serves_its_data
