@@ -99,9 +99,9 @@ const FORMAT_9: Written = Written {
 };
 
 /// Written by release 0.3.0: a killed member with authentication, its backup and the key file. Each of [`TENANTS`] has a
-/// keyspace and `max-leases: 1`. It has put the key `k` twice, compacted the first value, and granted a lease.
+/// keyspace and `max-leases: 1`. Each has put the key `k` twice, compacted the first value, and granted a lease.
 const KEYSPACES_FORMAT_9: &str = "fixtures/data-format-9-with-keyspaces.tar.gz";
-/// Their names, and the revisions of their first values. All of the second tenant is only in the Raft log.
+/// The tenants' names, and the revisions of their first values. The second tenant exists only in the Raft log.
 const TENANTS: [(&str, i64); 2] = [("flushed", 2), ("logged", 4)];
 
 /// The backup of the member of format 3, with its key file. It is not encrypted up to revision 21.

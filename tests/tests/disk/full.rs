@@ -22,7 +22,7 @@ const LOW_SPACE_BYTES: usize = 23 << 20;
 
 /// The number of 1 MiB roles after which a RocksDB compaction needs more space than is free.
 const ROLES: usize = 50;
-/// RocksDB merges new files with the old ones only if they have a twentieth of their size.
+/// A compaction rewrites the old files only if the new files have a twentieth of that size.
 const ROLES_IN_NEW_FILES: usize = 3;
 
 fn member_on_small_disk(fixture: &Fixture, megabytes: usize) -> (SmallDisk, Member) {
@@ -192,8 +192,8 @@ fn a_rocksdb_compaction_waits_for_free_space() {
     let mut random = StdRng::seed_from_u64(0);
     for number in 0..ROLES {
         if number == ROLES - ROLES_IN_NEW_FILES {
-            // No compaction may be running while the disk is filled. This waits for the last one,
-            // and the next one takes four more flushes.
+            // No compaction may be running while the disk is filled. A defragmentation waits for
+            // the running compaction, and the next compaction begins only after four more flushes.
             client.defragment().expect("there is room");
         }
         // Random bytes do not compress.

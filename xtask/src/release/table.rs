@@ -27,7 +27,7 @@ pub(super) const ALONE: &[Part] = parts![
     "kubernetes" => "cargo xtask suites --server=$SERVER --only=kubernetes",
     "robustness" => "ETCD_TEST_ROUNDS=1 cargo xtask suites --server=$SERVER --only=robustness",
     "client-suites" => "cargo xtask suites --server=$SERVER --only=rust,python",
-    // A node has priority over other processes, so these ten API servers would starve beside one.
+    // A Kubernetes node has a higher CPU weight, so it would starve the ten API servers of this scenario.
     "keyspaces" => scenario!("keyspaces"),
 ];
 
